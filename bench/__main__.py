@@ -26,6 +26,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=20)
     parser.add_argument("--at-once", type=int, nargs="*", default=[100, 1000])
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS)
+    parser.add_argument("--idle-seconds", type=int, default=fleet.IDLE_SECONDS)
     chosen = parser.parse_args()
     if "gates" in chosen.only:
         _gates()
@@ -37,7 +38,7 @@ def main() -> None:
         with world(applications) as w:
             rows = _rows(w, applications, chosen)
     if "fleet" in chosen.only:
-        rows += fleet.measure()
+        rows += fleet.measure(idle_seconds=chosen.idle_seconds)
     if "pages" in chosen.only:
         rows += pages.measure()
     _print(rows)

@@ -1,11 +1,16 @@
 """What the API server's audit log says: who asked what, and when it was answered."""
 
 import json
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
+from time import sleep
 from typing import Any
+
+from lockflight.admission.manifest import OPERATOR
+
+_REVISION = "sh.helm.release.v1."
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,39 +23,59 @@ class Request:
     resource: str
     namespace: str
     name: str
-    received: datetime
     answered: datetime
     dry_run: bool = False
 
     @property
     def writes(self) -> bool:
-        """It changes something."""
+        """Whether it changes something other than the leader Lease."""
+        if self.dry_run or self.resource == "leases" or self.resource.endswith("reviews"):
+            return False
         return self.verb in ("create", "update", "patch", "delete", "deletecollection")
 
 
-def requests(log: Path, since: datetime | None = None) -> Iterator[Request]:
-    """All completed requests in the log, oldest first; ``since`` skips older ones."""
-    with log.open() as lines:
-        for line in lines:
-            try:
-                event = json.loads(line)
-            except ValueError:
-                continue
-            if event.get("stage") != "ResponseComplete" or event.get("verb") == "watch":
-                continue
-            request = _request(event)
-            if since is None or request.received >= since:
-                yield request
+class AuditLog:
+    """The part of the log that is written from now on."""
+
+    def __init__(self, file: Path) -> None:
+        self._file = file
+        self._offset = file.stat().st_size
+        self.began = datetime.now(UTC)
+
+    def of_operator(self) -> Iterator[Request]:
+        """The requests of the operator and its Helm, oldest first."""
+        return (request for request in self._requests(OPERATOR) if request.user == OPERATOR)
+
+    def seconds_until_deployed(self, helm_releases: Collection[str]) -> float:
+        """Until Helm's last write for any of these releases was answered, which marks a revision as deployed."""
+        writes = (r for r in self._requests(_REVISION) if r.resource == "secrets" and r.writes)
+        last = {r.name.removeprefix(_REVISION).rpartition(".v")[0]: r.answered for r in writes}
+        if missing := sorted(set(helm_releases) - last.keys()):
+            raise RuntimeError(f"{len(missing)} Helm releases were not deployed, for example {missing[0]}")
+        return (max(last[name] for name in helm_releases) - self.began).total_seconds()
+
+    def _requests(self, containing: str) -> Iterator[Request]:
+        with self._file.open("rb") as lines:
+            lines.seek(self._offset)
+            for line in lines:
+                if containing.encode() not in line:
+                    continue
+                try:
+                    event = json.loads(line)
+                except ValueError:
+                    # The API server is still writing this line.
+                    continue
+                if event["stage"] == "ResponseComplete" and event["verb"] != "watch":
+                    yield _request(event)
 
 
-def deployed_at(log: Path, namespace: str, secret_prefix: str, since: datetime) -> datetime | None:
-    """When the last write of a Helm release Secret was answered: the revision is deployed from then on."""
-    answers = [
-        r.answered
-        for r in requests(log, since)
-        if r.resource == "secrets" and r.namespace == namespace and r.writes and r.name.startswith(secret_prefix)
-    ]
-    return max(answers, default=None)
+def wait_until_quiet(file: Path, seconds: float = 3) -> None:
+    """Return when the operator has changed nothing for ``seconds``."""
+    while True:
+        log = AuditLog(file)
+        sleep(seconds)
+        if not any(request.writes for request in log.of_operator()):
+            return
 
 
 def _request(event: dict[str, Any]) -> Request:
@@ -63,7 +88,6 @@ def _request(event: dict[str, Any]) -> Request:
         resource=resource,
         namespace=target.get("namespace", ""),
         name=target.get("name", ""),
-        received=datetime.fromisoformat(event["requestReceivedTimestamp"]),
         answered=datetime.fromisoformat(event["stageTimestamp"]),
         dry_run="dryRun=All" in event.get("requestURI", ""),
     )

@@ -5,6 +5,7 @@ It starts, promotes a release of every stack when a freeze ends, and is then lef
 
 import json
 import subprocess
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -16,24 +17,24 @@ from time import monotonic, sleep
 from typing import Any
 
 import yaml
+from tests.apiserver import connected
 
-from bench.audit import deployed_at, requests
-from bench.processes import cpu_seconds, memory
-from bench.world import until
-from lockflight.api.kinds import BY_NAME
+from bench.audit import AuditLog, wait_until_quiet
+from bench.processes import cpu_of, memory
+from bench.world import EVIDENCE, until
 from lockflight.assets import asset
 from lockflight.demo.narrator import push
-from lockflight.devcluster import Cluster
+from lockflight.devcluster import Cluster, Person
 from lockflight.devcluster.operator import OperatorProcess, install, start
 
 STACKS = 200
 OLD_RELEASES = 4
 """The finished objects of each stack, in addition to the promoted release."""
 ENVIRONMENTS = {"integration": "Integration", "system-test": "SystemTest", "uat": "UAT", "production": "Production"}
-IDLE_SECONDS = 180
+IDLE_SECONDS = 300
+"""Includes one of the regular comparisons of all objects."""
 _ROOT = "lockflight-system"
 _API = "lockflight.dev/v1alpha1"
-_OWN = "system:serviceaccount:lockflight-system:lockflight"
 
 Row = tuple[str, str, str, str, str]
 
@@ -45,104 +46,81 @@ class _Fleet:
     chart: Mapping[str, str]
 
 
-def measure(count: int = STACKS) -> list[Row]:
+def measure(count: int = STACKS, idle_seconds: int = IDLE_SECONDS) -> list[Row]:
     """The rows of the table."""
     with _fleet(count) as fleet, TemporaryDirectory() as folder:
         began = monotonic()
         operator = start(fleet.cluster, Path(folder))
         try:
             operator.wait_ready(120, leading=True)
-            ready = monotonic() - began
-            _quiet(fleet)
-            rows = [_row(f"{count} stacks: the operator leads", f"{ready:.1f} s", "")]
-            rows += _end_of_freeze(fleet)
-            _quiet(fleet)
-            rows += _idle(fleet, operator)
-            lost = "lost the leader Lease" in operator.log.read_text()
-            rows.append(_row("the leader Lease was", "lost" if lost or not operator.alive else "kept", "kept"))
+            rows = [_row(f"{count} stacks: the operator leads", f"{monotonic() - began:.1f} s", "")]
+            wait_until_quiet(fleet.cluster.audit_log)
+            rows += _end_of_freeze(fleet, "2.0.0")
+            _create_releases(fleet, "3.0.0", evidence=())
+            _wait_for_phase(fleet, "3.0.0", "Waiting")
+            wait_until_quiet(fleet.cluster.audit_log)
+            rows += _idle(fleet, operator, idle_seconds)
+            rows.append(_row("the leader Lease was", "kept" if operator.alive else "lost", "kept"))
             return rows
         finally:
             operator.stop()
 
 
-def _end_of_freeze(fleet: _Fleet) -> list[Row]:
+def _end_of_freeze(fleet: _Fleet, version: str) -> list[Row]:
     """From the end of a freeze until all held promotions show it, and until the last Helm revision exists."""
-    freeze = {"reason": "benchmark", "timeZone": "UTC", "start": "2020-01-01T00:00:00"}
-    _create(fleet, "FreezeWindow", _ROOT, "stop", freeze)
-    with ThreadPoolExecutor(8) as pool:
-        list(
-            pool.map(
-                lambda stack: _create(fleet, "Release", stack, f"{stack}-2.0.0", _release(fleet, stack, "2.0.0")),
-                fleet.stacks,
-            )
-        )
-    until(
-        lambda: _phases(fleet).count("OnHold") == len(fleet.stacks), "the freeze to hold all promotions", 600, pause=3
-    )
-    _quiet(fleet)
-    began = datetime.now(UTC)
-    fleet.cluster.kubectl(
-        "patch", "lffw", "stop", "-n", _ROOT, "--type=merge", "-p", json.dumps({"spec": {"lift": {"reason": "over"}}})
-    )
-    until(lambda: "OnHold" not in _phases(fleet), "all promotions to show that the freeze is over", 600, pause=0.5)
-    shown = datetime.now(UTC) - began
-    until(lambda: _phases(fleet).count("Succeeded") == len(fleet.stacks), "all promotions to succeed", 900, pause=3)
-    ends = [
-        deployed_at(fleet.cluster.audit_log, f"{stack}-integration", f"sh.helm.release.v1.{stack}-", began)
-        for stack in fleet.stacks
-    ]
-    last = max(end for end in ends if end is not None) - began
+    freeze, admin = f"stop-{version}", connected(fleet.cluster.kubeconfig("admin"))
+    spec = {"reason": "benchmark", "timeZone": "UTC", "start": "2020-01-01T00:00:00"}
+    admin.create(_object("FreezeWindow", _ROOT, freeze, spec | {"environments": {"tiers": ["Integration"]}}))
+    _create_releases(fleet, version)
+    _wait_for_phase(fleet, version, "OnHold")
+    wait_until_quiet(fleet.cluster.audit_log)
+    log, path = AuditLog(fleet.cluster.audit_log), f"/apis/{_API}/namespaces/{_ROOT}/freezewindows/{freeze}"
+    admin.send("PATCH", path, {"spec": {"lift": {"reason": "over"}}}, "application/merge-patch+json")
+    for stack in fleet.stacks:
+        until(lambda stack=stack: _phase(fleet, stack, version) != "OnHold", "the end of the freeze", 600)
+    shown = (datetime.now(UTC) - log.began).total_seconds()
+    _wait_for_phase(fleet, version, "Succeeded")
+    deployed = log.seconds_until_deployed([f"{stack}-app" for stack in fleet.stacks])
     return [
-        _row(f"end of a freeze: {len(fleet.stacks)} promotions show it", f"{shown.total_seconds():.1f} s", "5 s"),
-        _row("end of a freeze: the last Helm revision", f"{last.total_seconds():.1f} s", "60 s"),
+        _row(f"end of a freeze: {len(fleet.stacks)} promotions show it", f"{shown:.1f} s", "5 s"),
+        _row("end of a freeze: the last Helm revision", f"{deployed:.1f} s", "60 s"),
     ]
 
 
-def _idle(fleet: _Fleet, operator: OperatorProcess) -> list[Row]:
-    before, began, used = memory(operator), datetime.now(UTC), cpu_seconds(fleet.cluster, operator)
-    own = _operator_seconds(operator)
-    sleep(IDLE_SECONDS)
-    sent = sum(r.user == _OWN for r in requests(fleet.cluster.audit_log, began)) / IDLE_SECONDS
-    share = (_operator_seconds(operator) - own) / IDLE_SECONDS
-    everything = (cpu_seconds(fleet.cluster, operator) - used) / IDLE_SECONDS
+def _idle(fleet: _Fleet, operator: OperatorProcess, seconds: int) -> list[Row]:
+    """What the operator does while a promotion of every stack waits for evidence."""
+    before, log, used = memory(operator), AuditLog(fleet.cluster.audit_log), cpu_of(operator.process.pid)
+    sleep(seconds)
+    share = (cpu_of(operator.process.pid) - used) / seconds
+    sent = Counter(f"{request.verb} {request.resource}" for request in log.of_operator())
+    print(f"  requests in {seconds} s: {', '.join(f'{count} {what}' for what, count in sent.most_common())}")
     return [
-        _row("idle: requests per second", f"{sent:.1f}", "2"),
-        _row("idle: share of a core", f"{share:.1%} (cluster {everything:.0%})", "2%"),
-        _row("idle: memory", f"{before} to {memory(operator)} MiB", ""),
+        _row(f"idle, {len(fleet.stacks)} promotions wait: requests per second", f"{sent.total() / seconds:.1f}", "2"),
+        _row("idle: share of a core", f"{share:.1%}", "2%"),
+        _row(f"idle: memory before and after {seconds} s", f"{before} and {memory(operator)} MiB", ""),
     ]
-
-
-def _operator_seconds(operator: OperatorProcess) -> float:
-    fields = Path(f"/proc/{operator.process.pid}/stat").read_text().rpartition(")")[2].split()
-    return sum(map(int, fields[11:13])) / 100
 
 
 def _row(what: str, found: str, goal: str) -> Row:
+    print(f"  {what}: {found}", flush=True)
     return what, found, "", "", goal
 
 
-def _quiet(fleet: _Fleet) -> None:
-    """Wait until the operator has written nothing for some seconds."""
-    while True:
-        looked = datetime.now(UTC)
-        sleep(5)
-        found = (
-            r for r in requests(fleet.cluster.audit_log, looked) if r.user == _OWN and r.resource.endswith("/status")
-        )
-        if not any(r.writes and not r.dry_run for r in found):
-            return
+def _phase(fleet: _Fleet, stack: str, version: str) -> str:
+    promotion = connected(fleet.cluster.kubeconfig("admin")).get("promotions", f"{stack}-{version}-integration", stack)
+    return promotion.get("status", {}).get("phase", "")
 
 
-def _phases(fleet: _Fleet) -> list[str]:
-    found = fleet.cluster.api().get(f"/apis/{_API}/promotions?resourceVersion=0")["items"]
-    return [item.get("status", {}).get("phase", "") for item in found]
+def _wait_for_phase(fleet: _Fleet, version: str, phase: str) -> None:
+    for stack in reversed(fleet.stacks):
+        until(lambda stack=stack: _phase(fleet, stack, version) == phase, f"phase {phase} in {stack}", 600)
 
 
 @contextmanager
 def _fleet(count: int) -> Iterator[_Fleet]:
     with TemporaryDirectory(prefix="lockflight-fleet-") as name:
         work = Path(name)
-        cluster = Cluster.up(work / "cluster", nodes=4)
+        cluster = Cluster.up(work / "cluster", nodes=4, people=[Person("jo", ("developers",))])
         try:
             install(cluster)
             digest = push(cluster, work, "1.0.0")
@@ -171,36 +149,26 @@ def _make_stacks(fleet: _Fleet) -> None:
 
     def make(stack: str) -> None:
         for obj in json.loads(text.replace("the-only-stack", stack)):
-            fleet.cluster.api().apply(_path(obj), obj)
-        for number in range(OLD_RELEASES):
-            _create(
-                fleet, "Release", stack, f"{stack}-1.{number}.0", _release(fleet, stack, f"1.{number}.0", held=True)
-            )
+            connected(fleet.cluster.kubeconfig("admin")).create(obj)
 
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(make, fleet.stacks))
+    for number in range(OLD_RELEASES):
+        _create_releases(fleet, f"1.{number}.0", hold={"reason": "old"})
 
 
-def _release(fleet: _Fleet, stack: str, version: str, *, held: bool = False) -> dict[str, Any]:
-    spec: dict[str, Any] = {
-        "application": stack,
-        "version": version,
-        "source": {"branch": "main", "tag": f"v{version}"},
-        "evidence": [{"type": kind, "result": "Passed"} for kind in ("unit-tests", "static-analysis")],
-        "components": [{"name": "app", "chart": dict(fleet.chart), "values": {"message": version}}],
-    }
-    return spec | ({"hold": {"reason": "old"}} if held else {})
+def _create_releases(fleet: _Fleet, version: str, evidence: Sequence[str] = EVIDENCE, **more: object) -> None:
+    """Create a release in every stack as a developer, because evidence by an administrator does not count."""
+    for stack in fleet.stacks:
+        spec = {
+            "application": stack,
+            "version": version,
+            "source": {"branch": "main", "tag": f"v{version}"},
+            "evidence": [{"type": kind, "result": "Passed"} for kind in evidence],
+            "components": [{"name": "app", "chart": dict(fleet.chart), "values": {"message": version}}],
+        }
+        connected(fleet.cluster.kubeconfig("jo")).create(_object("Release", stack, f"{stack}-{version}", spec | more))
 
 
-def _create(fleet: _Fleet, kind: str, namespace: str, name: str, spec: Mapping[str, Any]) -> None:
-    path = f"/apis/{_API}/namespaces/{namespace}/{BY_NAME[kind].plural}/{name}"
-    metadata = {"name": name, "namespace": namespace}
-    fleet.cluster.api().apply(path, {"apiVersion": _API, "kind": kind, "metadata": metadata, "spec": dict(spec)})
-
-
-def _path(obj: Mapping[str, Any]) -> str:
-    group = obj["apiVersion"]
-    root = f"/apis/{group}" if "/" in group else f"/api/{group}"
-    place = f"/namespaces/{obj['metadata']['namespace']}" if obj["metadata"].get("namespace") else ""
-    plural = BY_NAME[obj["kind"]].plural if obj["kind"] in BY_NAME else f"{obj['kind'].lower()}s"
-    return f"{root}{place}/{plural}/{obj['metadata']['name']}"
+def _object(kind: str, namespace: str, name: str, spec: Mapping[str, Any]) -> dict[str, Any]:
+    return {"apiVersion": _API, "kind": kind, "metadata": {"name": name, "namespace": namespace}, "spec": dict(spec)}

@@ -11,11 +11,11 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from typing import Any
 
-from bench.audit import deployed_at, requests
+from bench.audit import AuditLog, wait_until_quiet
 from bench.processes import cpu_seconds, peak_memory
-from bench.world import ENVIRONMENT, World, approve, name, plans, propose, until
+from bench.world import ENVIRONMENT, World, approve, name, plans, propose
 
 CONCURRENCY = 4
 FLAGS = ("--install", "--disable-openapi-validation", "--history-max", "10", "--wait", "--timeout", "600s")
@@ -75,11 +75,15 @@ def promote(w: World, applications: Sequence[str], version: str) -> tuple[float,
     propose(w, applications, version)
     names = [name(a, version) for a in applications]
     seen = plans(w, names)
-    used, began = cpu_seconds(w.cluster, w.operator), datetime.now(UTC)
+    # Neither side pays for what is left to do after the other one.
+    pause = 1.2 if len(names) == 1 else 3
+    wait_until_quiet(w.cluster.audit_log, pause)
+    used, log = cpu_seconds(w.cluster, w.operator), AuditLog(w.cluster.audit_log)
     asyncio.run(approve(w, seen))
-    _succeeded(w, names)
+    w.wait_for_all("promotions", names, _has_succeeded)
+    wait_until_quiet(w.cluster.audit_log, pause)
     used = cpu_seconds(w.cluster, w.operator) - used
-    return max(_seconds(w, a, "app", began) for a in applications), used, _counted(w, began)
+    return log.seconds_until_deployed([f"{a}-app" for a in applications]), used, _counted(log)
 
 
 def _print_requests(title: str, each: Mapping[str, float]) -> None:
@@ -90,11 +94,11 @@ def _print_requests(title: str, each: Mapping[str, float]) -> None:
 
 
 def _upgrade(w: World, applications: Sequence[str], version: str) -> tuple[float, float]:
-    used, began = cpu_seconds(w.cluster, w.operator), datetime.now(UTC)
+    used, log = cpu_seconds(w.cluster, w.operator), AuditLog(w.cluster.audit_log)
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         list(pool.map(lambda a: _helm(w, a, version), applications))
     used = cpu_seconds(w.cluster, w.operator) - used
-    return max(_seconds(w, a, "bare", began) for a in applications), used
+    return log.seconds_until_deployed([f"{a}-bare" for a in applications]), used
 
 
 def _helm(w: World, application: str, version: str) -> None:
@@ -106,31 +110,17 @@ def _helm(w: World, application: str, version: str) -> None:
     subprocess.run(command, env=environment, check=True, capture_output=True)
 
 
-def _seconds(w: World, application: str, component: str, began: datetime) -> float:
-    prefix = f"sh.helm.release.v1.{application}-{component}.v"
-    ended = deployed_at(w.cluster.audit_log, f"{application}-{ENVIRONMENT}", prefix, began)
-    if ended is None:
-        raise RuntimeError(f"{application}-{component} was not deployed:\n{w.operator.tail()}")
-    return (ended - began).total_seconds()
+def _has_succeeded(status: Mapping[str, Any]) -> bool:
+    if status.get("phase") in ("Failed", "RolledBack", "Rejected", "Expired"):
+        raise RuntimeError(f"a promotion did not succeed: {status['conditions']}")
+    return status.get("phase") == "Succeeded"
 
 
-def _succeeded(w: World, names: Sequence[str]) -> None:
-    def done() -> bool:
-        phases = {n: s.get("phase") for n, s in w.statuses("promotions").items()}
-        failed = [n for n in names if phases.get(n) in ("Failed", "RolledBack", "Rejected", "Expired")]
-        if failed:
-            raise RuntimeError(f"{failed[:3]} did not succeed:\n{w.operator.tail()}")
-        return all(phases.get(n) == "Succeeded" for n in names)
-
-    # Reading a thousand promotions is work for the API server, too.
-    until(done, "the promotions to succeed", 900, pause=0.2 if len(names) < 10 else 2.0)
-
-
-def _counted(w: World, began: datetime) -> Counter[str]:
+def _counted(log: AuditLog) -> Counter[str]:
     """The requests of the operator and its Helm between approval and end."""
     counts: Counter[str] = Counter()
-    for r in requests(w.cluster.audit_log, began):
-        if r.user == "system:serviceaccount:lockflight-system:lockflight" and r.resource != "leases":
+    for r in log.of_operator():
+        if r.resource != "leases":
             deployer = r.acting_as.startswith("lockflight:deployer:")
             counts[f"{r.verb} {r.resource}{' as the deployer' if deployer else ''}"] += 1
     return counts

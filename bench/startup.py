@@ -7,12 +7,11 @@ import ssl
 import uuid
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
-from time import monotonic, sleep
+from time import monotonic
 from typing import Any
 
-from bench.audit import requests
+from bench.audit import AuditLog, wait_until_quiet
 from bench.processes import memory
 from bench.world import STACK, World
 from lockflight.api.kinds import BY_NAME
@@ -44,25 +43,15 @@ def start_with_many(w: World, folder: Path) -> Started:
 
 
 def _start(w: World, folder: Path) -> Started:
-    began, asked = monotonic(), datetime.now(UTC)
+    began, log = monotonic(), AuditLog(w.cluster.audit_log)
     operator = start(w.cluster, folder)
     try:
         operator.wait_ready(300)
         seconds = monotonic() - began
-        while True:
-            looked = datetime.now(UTC)
-            sleep(_QUIET_SECONDS)
-            if not _writes(w, looked):
-                return Started(seconds, _writes(w, asked), memory(operator))
+        wait_until_quiet(w.cluster.audit_log, _QUIET_SECONDS)
+        return Started(seconds, sum(request.writes for request in log.of_operator()), memory(operator))
     finally:
         operator.stop()
-
-
-def _writes(w: World, since: datetime) -> int:
-    own = "system:serviceaccount:lockflight-system:lockflight"
-    found = (r for r in requests(w.cluster.audit_log, since) if r.user == own and r.writes)
-    # Reviews of rights and dry runs change nothing.
-    return sum("reviews" not in r.resource and r.resource != "leases" and not r.dry_run for r in found)
 
 
 def _fill(w: World) -> None:

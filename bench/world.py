@@ -1,30 +1,33 @@
-"""The cluster for the benchmark: the operator installed by its chart, and a hundred applications."""
+"""The cluster for the benchmark: the operator installed by its chart, and stacks of a hundred applications."""
 
 import asyncio
 import subprocess
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import groupby
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic, sleep
 from typing import Any
 
 import yaml
+from tests.apiserver import connected
 
 from lockflight.assets import asset
 from lockflight.demo.narrator import push
 from lockflight.devcluster import Cluster, Person
 from lockflight.devcluster.operator import OperatorProcess, install, start
 
-STACK = "bench"
+STACK = "bench-00"
+"""The stack of the first hundred applications."""
 ENVIRONMENT = "production"
 EVIDENCE = ("static-analysis", "unit-tests", "integration-tests")
 
 
 @dataclass(frozen=True)
 class World:
-    """A cluster with a running operator and a stack."""
+    """A cluster with a running operator and stacks."""
 
     cluster: Cluster
     operator: OperatorProcess
@@ -44,15 +47,19 @@ class World:
             raise RuntimeError(f"{' '.join(command)}: {done.stderr}")
         return done.stdout
 
-    def statuses(self, plural: str) -> dict[str, dict[str, Any]]:
-        """Every object of a kind in the stack, its status by name: one request, for what polls must not weigh much."""
-        found = self.cluster.api().get(f"/apis/lockflight.dev/v1alpha1/namespaces/{STACK}/{plural}?resourceVersion=0")
-        return {item["metadata"]["name"]: item.get("status", {}) for item in found["items"]}
+    def status(self, plural: str, name: str) -> dict[str, Any]:
+        """The status of an application's object."""
+        return connected(self.cluster.kubeconfig("admin")).get(plural, name, stack_of(name)).get("status", {})
+
+    def wait_for_all(self, plural: str, names: Sequence[str], holds: Callable[[dict[str, Any]], object]) -> None:
+        """Wait for the status of each object. Only one is polled at a time, so that waiting causes hardly any load."""
+        for name in reversed(names):
+            until(lambda name=name: holds(self.status(plural, name)), f"the status of {plural}/{name}", 900)
 
 
 @contextmanager
 def world(applications: Sequence[str]) -> Iterator[World]:
-    """A fresh cluster, its operator and a stack with one production environment for ``applications``."""
+    """A fresh cluster, its operator, and stacks with one production environment for ``applications``."""
     with TemporaryDirectory(prefix="lockflight-bench-") as folder:
         work = Path(folder)
         cluster = Cluster.up(
@@ -67,7 +74,8 @@ def world(applications: Sequence[str]) -> Iterator[World]:
             made = World(
                 cluster, operator, f"oci://{cluster.registry}/charts/payments", digest, work / "payments-1.0.0"
             )
-            _stack(made, applications)
+            for stack, members in groupby(applications, stack_of):
+                _install_stack(made, stack, list(members))
             yield made
         finally:
             if operator is not None:
@@ -75,9 +83,14 @@ def world(applications: Sequence[str]) -> Iterator[World]:
             cluster.down()
 
 
-def _stack(world: World, applications: Sequence[str]) -> None:
+def stack_of(name: str) -> str:
+    """The stack of an application such as app-0123, or of one of its objects."""
+    return f"bench-{name.removeprefix('app-')[:2]}"
+
+
+def _install_stack(world: World, stack: str, applications: Sequence[str]) -> None:
     values = {
-        "stack": STACK,
+        "stack": stack,
         "applications": list(applications),
         "environments": [
             {
@@ -98,7 +111,7 @@ def _stack(world: World, applications: Sequence[str]) -> None:
         "helm",
         "upgrade",
         "--install",
-        STACK,
+        stack,
         str(asset("charts/lockflight-stack")),
         "-n",
         "lockflight-system",
@@ -111,16 +124,11 @@ def _stack(world: World, applications: Sequence[str]) -> None:
 def propose(world: World, applications: Sequence[str], version: str) -> None:
     """A release, a change and a promotion for each application; returns when every change has a plan to approve."""
     documents = [doc for application in applications for doc in _proposal(world, application, version)]
-    world.call("kubectl", "create", "-f", "-", stdin=yaml.safe_dump_all(documents), person="jo")
-    names = {name(application, version) for application in applications}
-
-    def ready() -> bool:
-        changes, promotions = world.statuses("changerequests"), world.statuses("promotions")
-        return all(
-            changes.get(n, {}).get("planDigest") and promotions.get(n, {}).get("phase") == "Waiting" for n in names
-        )
-
-    until(ready, "every change to have a plan", 300)
+    for document in documents:
+        connected(world.cluster.kubeconfig("jo")).create(document)
+    names = [name(application, version) for application in applications]
+    world.wait_for_all("changerequests", names, lambda status: status.get("planDigest"))
+    world.wait_for_all("promotions", names, lambda status: status.get("phase") == "Waiting")
 
 
 def name(application: str, version: str) -> str:
@@ -129,7 +137,7 @@ def name(application: str, version: str) -> str:
 
 
 def _proposal(world: World, application: str, version: str) -> list[dict[str, Any]]:
-    api, meta = "lockflight.dev/v1alpha1", {"name": name(application, version), "namespace": STACK}
+    api, meta = "lockflight.dev/v1alpha1", {"name": name(application, version), "namespace": stack_of(application)}
     return [
         {
             "apiVersion": api,
@@ -175,8 +183,7 @@ def _proposal(world: World, application: str, version: str) -> list[dict[str, An
 
 def plans(world: World, names: Sequence[str]) -> dict[str, str]:
     """The plan digest of each change, as seen by its approvers."""
-    found = world.statuses("changerequests")
-    return {name: found[name]["planDigest"] for name in names}
+    return {name: world.status("changerequests", name)["planDigest"] for name in names}
 
 
 async def approve(world: World, seen: Mapping[str, str]) -> None:
@@ -203,7 +210,7 @@ async def client_of(world: World, person: str) -> Any:
 
 async def append_approval(api: Any, change: str, entry: dict[str, str], query: str = "") -> tuple[int, str]:
     """The CAB's one command as an HTTP request; status and answer."""
-    path = f"/apis/lockflight.dev/v1alpha1/namespaces/{STACK}/changerequests/{change}/status"
+    path = f"/apis/lockflight.dev/v1alpha1/namespaces/{stack_of(change)}/changerequests/{change}/status"
     response = await api.rest_client.request(
         "PATCH",
         f"{api.configuration.host}{path}{query}",
