@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.adapters.archive import FolderArchive, S3Archive
+from lockflight.adapters.archive import FolderArchive
+from lockflight.adapters.archive_s3 import S3Archive
 from lockflight.ports.audit import Archive
 from lockflight.ports.errors import PortError, RefusedError, TamperedError, UnreachableError
 from tests.fakes import FakeArchive
