@@ -1171,6 +1171,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1293,6 +1294,7 @@ spec:
                   - state
                   - since
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 64
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1332,6 +1334,7 @@ spec:
                 required:
                 - approvals
                 type: object
+                x-kubernetes-map-type: atomic
               howToApprove:
                 description: The command that approves this rule.
                 maxLength: 2048
@@ -1548,6 +1551,7 @@ spec:
                   - state
                   - deployedAt
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:

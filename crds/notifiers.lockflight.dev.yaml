@@ -297,6 +297,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -329,6 +330,7 @@ spec:
                 - retryAt
                 - message
                 type: object
+                x-kubernetes-map-type: atomic
               lastDigest:
                 description: Time up to which the daily message was sent.
                 format: date-time
@@ -361,6 +363,7 @@ spec:
                   - stack
                   - sequence
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 5000
                 type: array
                 x-kubernetes-list-map-keys:
@@ -388,6 +391,7 @@ spec:
                   - about
                   - id
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 500
                 type: array
                 x-kubernetes-list-map-keys:

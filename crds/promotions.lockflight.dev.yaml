@@ -339,6 +339,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -387,6 +388,7 @@ spec:
                 - fencing
                 - startedAt
                 type: object
+                x-kubernetes-map-type: atomic
               finishedAt:
                 description: When the promotion reached a final phase.
                 format: date-time
@@ -420,6 +422,7 @@ spec:
                     maxItems: 32
                     type: array
                 type: object
+                x-kubernetes-map-type: atomic
               gates:
                 description: The result of one gate.
                 items:
@@ -464,9 +467,6 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
-                x-kubernetes-list-map-keys:
-                - name
-                x-kubernetes-list-type: map
               history:
                 description: A phase that the promotion entered.
                 items:
@@ -637,6 +637,7 @@ spec:
                 - digest
                 - namespace
                 type: object
+                x-kubernetes-map-type: atomic
               releaseDigest:
                 description: Digest of the release at deployment.
                 maxLength: 71
@@ -966,6 +967,7 @@ spec:
                   - state
                   - planDigest
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:

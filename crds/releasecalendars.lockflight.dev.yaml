@@ -704,6 +704,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -812,6 +813,7 @@ spec:
                 required:
                 - approvals
                 type: object
+                x-kubernetes-map-type: atomic
               hotfixes:
                 description: Hotfixes in production. Absent if there were none.
                 properties:
@@ -829,6 +831,7 @@ spec:
                 required:
                 - count
                 type: object
+                x-kubernetes-map-type: atomic
               howToApprove:
                 description: The command that approves this rule.
                 maxLength: 2048
@@ -855,6 +858,7 @@ spec:
                 - at
                 - submitBy
                 type: object
+                x-kubernetes-map-type: atomic
               observed:
                 description: When each decision was first seen, for the minutes of the board.
                 items:
@@ -948,6 +952,7 @@ spec:
                 - end
                 - train
                 type: object
+                x-kubernetes-map-type: atomic
               train:
                 description: Train of releases created now.
                 maxLength: 253

@@ -298,6 +298,7 @@ spec:
                 required:
                 - start
                 type: object
+                x-kubernetes-map-type: atomic
               affected:
                 description: Promotions waiting because of this freeze, as namespace/name.
                 items:
@@ -408,6 +409,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -453,6 +455,7 @@ spec:
                 required:
                 - approvals
                 type: object
+                x-kubernetes-map-type: atomic
               howToApprove:
                 description: The command that approves this rule.
                 maxLength: 2048
@@ -478,6 +481,7 @@ spec:
                 required:
                 - start
                 type: object
+                x-kubernetes-map-type: atomic
               nextTransition:
                 description: When phase, active or next will change.
                 format: date-time

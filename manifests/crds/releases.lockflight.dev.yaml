@@ -609,6 +609,7 @@ spec:
                 required:
                 - since
                 type: object
+                x-kubernetes-map-type: atomic
               components:
                 description: The digest of a component's chart. It never changes once written.
                 items:
@@ -674,6 +675,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -779,6 +781,7 @@ spec:
                   - digest
                   - deployedAt
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -908,6 +911,7 @@ spec:
                   - name
                   - reference
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1009,6 +1013,7 @@ spec:
                   - production
                   - productionUntil
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 8
                 type: array
                 x-kubernetes-list-map-keys:

@@ -165,6 +165,8 @@ def crd(kind: Kind) -> Json:
     schema["properties"] |= _THEIR_OWN
     if "status" in schema["properties"]:
         _unseen(schema["properties"]["status"])
+        for field in schema["properties"]["status"]["properties"].values():
+            _make_atomic(field)
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -202,6 +204,13 @@ def _unseen(status: Json) -> None:
     """Adds a default status for unprocessed objects. Without observedGeneration, kstatus considers them finished."""
     status["properties"]["observedGeneration"]["default"] = 0
     status["default"] = {"observedGeneration": 0} | status.get("default", {})
+
+
+def _make_atomic(field: Json) -> None:
+    """Keep the parts of a status field out of managedFields, which the API server parses many times in each request."""
+    owned = field["items"] if field.get("x-kubernetes-list-type") == "map" else field
+    if owned["type"] == "object":
+        owned["x-kubernetes-map-type"] = "atomic"
 
 
 def crd_yaml(kind: Kind) -> str:

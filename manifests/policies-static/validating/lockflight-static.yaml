@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:794df3800569e443a044f67c7898f9ef3ba0549476fa11c0dfb4c2ad58bed24a '
+      'sha256:beb4ec85a13eb12f137c9d93d39cb49349feefc2e05cc03675f67ede8d028ac4 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -9,7 +9,7 @@ metadata:
     lockflight.dev/about: Records who added an entry to status.approvals of environments, and the version it is bound to.
 spec:
   failurePolicy: Fail
-  reinvocationPolicy: IfNeeded
+  reinvocationPolicy: Never
   matchConstraints:
     matchPolicy: Equivalent
     resourceRules:

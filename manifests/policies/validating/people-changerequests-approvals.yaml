@@ -20,6 +20,11 @@ spec:
       - UPDATE
       resources:
       - changerequests/status
+  matchConditions:
+  - name: only-if
+    expression: |-
+      request.userInfo.?username.orValue('') != 'system:serviceaccount:lockflight-system:lockflight'
+      || object.?status.?approvals.orValue([]) != oldObject.?status.?approvals.orValue([])
   variables:
   - name: user
     expression: |-

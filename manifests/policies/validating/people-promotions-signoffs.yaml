@@ -20,6 +20,11 @@ spec:
       - UPDATE
       resources:
       - promotions/status
+  matchConditions:
+  - name: only-if
+    expression: |-
+      request.userInfo.?username.orValue('') != 'system:serviceaccount:lockflight-system:lockflight'
+      || object.?status.?signOffs.orValue([]) != oldObject.?status.?signOffs.orValue([])
   variables:
   - name: user
     expression: |-

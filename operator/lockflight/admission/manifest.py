@@ -242,12 +242,17 @@ def mutating(
     variables: Mapping[str, str],
     patch: str,
     bindings: Sequence[Binding] = EVERYWHERE,
+    *,
+    reinvoked: bool = True,
 ) -> list[dict[str, Any]]:
-    """A mutating policy with one JSON patch, and its bindings. Reinvoked if a later policy changes the object."""
+    """A mutating policy with one JSON patch, and its bindings.
+
+    ``reinvoked``: it runs a second time after any policy has changed the object, including this one.
+    """
     policy = _head("MutatingAdmissionPolicy", name, description) | {
         "spec": {
             "failurePolicy": "Fail",
-            "reinvocationPolicy": "IfNeeded",
+            "reinvocationPolicy": "IfNeeded" if reinvoked else "Never",
             "matchConstraints": _with_defaults(match.constraints()),
             **match.conditions(),
             "variables": _variables(variables, [patch]),

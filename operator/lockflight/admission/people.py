@@ -1,9 +1,10 @@
 """Lists in status that people write: who can append what. The policies are generated from one table."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
+from lockflight.admission.accounts import USER
 from lockflight.admission.manifest import OPERATOR, Check, Match, literal, mutating, validating
 from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.common import CANARY, CREATOR_ANNOTATION, EDITORS_ANNOTATION, GROUP, INDEPENDENCE_LABEL
@@ -227,7 +228,7 @@ LISTS = (
 def _variables(row: PeopleList) -> dict[str, str]:
     plan = "".join(f".?{step}" for step in row.plan)
     return {
-        "user": "request.userInfo.?username.orValue('')",
+        "user": USER,
         "groups": "request.userInfo.?groups.orValue([])",
         "operator": f"variables.user == {literal(OPERATOR)}",
         "was": "oldObject.?status.orValue({})",
@@ -538,11 +539,13 @@ def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
     """File names and objects, for each list: the stamp, and the policy that verifies it."""
     for row in LISTS:
         resources = [f"{row.plural}/status"]
-        # Most status updates do not touch the list. The policy of a kind's first list also protects the rest of status.
+        # Most status updates do not touch the list. The policy of a kind's first list also keeps everybody
+        # except the operator from writing the rest of status.
         after, before = (f"{obj}.?status.?{row.field}.orValue([])" for obj in ("object", "oldObject"))
-        touched = Match(resources, ["UPDATE"], condition=f"{after} != {before}")
+        changed = f"{after} != {before}"
+        touched = Match(resources, ["UPDATE"], condition=changed)
         first = next(other for other in LISTS if other.plural == row.plural) is row
-        match = Match(resources, ["UPDATE"]) if first else touched
+        match = replace(touched, condition=f"{USER} != {literal(OPERATOR)} || {changed}") if first else touched
         variables = _variables(row)
         yield (
             f"stamp-{row.plural}-{row.field.lower()}",
@@ -552,6 +555,8 @@ def policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
                 touched,
                 variables,
                 _stamp(row),
+                # If another policy or a webhook changes the stamp, the validating policy refuses the request.
+                reinvoked=False,
             ),
         )
         yield (

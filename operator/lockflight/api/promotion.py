@@ -353,13 +353,7 @@ class PromotionStatus(Schema):
     observed_generation: int = Field(0, description="Generation of the spec that this status describes.")
     conditions: Conditions = ()
     phase: Phase | None = None
-    gates: Annotated[
-        tuple[GateStatus, ...],
-        Field(
-            max_length=32,
-            json_schema_extra=keyed("name"),
-        ),
-    ] = ()
+    gates: Annotated[tuple[GateStatus, ...], Field(max_length=32)] = ()
     forecast: Forecast | None = None
     plan: PlanStatus | None = None
     execution: Execution | None = None

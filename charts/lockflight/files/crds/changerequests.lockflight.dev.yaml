@@ -778,6 +778,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -984,6 +985,7 @@ spec:
                 - start
                 - end
                 type: object
+                x-kubernetes-map-type: atomic
               notPassed:
                 description: Lower-tier environments that the release has not passed.
                 maxLength: 1024
@@ -1274,6 +1276,7 @@ spec:
                 - effective
                 - computed
                 type: object
+                x-kubernetes-map-type: atomic
               subject:
                 description: The release, releases or activity, as shown by kubectl
                   get.

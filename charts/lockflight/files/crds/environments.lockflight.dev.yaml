@@ -1272,6 +1272,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1401,6 +1402,7 @@ spec:
                   - state
                   - since
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 64
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1441,6 +1443,7 @@ spec:
                 required:
                 - approvals
                 type: object
+                x-kubernetes-map-type: atomic
               howToApprove:
                 description: The command that approves this rule.
                 maxLength: 2048
@@ -1668,6 +1671,7 @@ spec:
                   - state
                   - deployedAt
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:

@@ -311,6 +311,7 @@ spec:
                 required:
                 - start
                 type: object
+                x-kubernetes-map-type: atomic
               affected:
                 description: Promotions waiting because of this freeze, as namespace/name.
                 items:
@@ -425,6 +426,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -472,6 +474,7 @@ spec:
                 required:
                 - approvals
                 type: object
+                x-kubernetes-map-type: atomic
               howToApprove:
                 description: The command that approves this rule.
                 maxLength: 2048
@@ -498,6 +501,7 @@ spec:
                 required:
                 - start
                 type: object
+                x-kubernetes-map-type: atomic
               nextTransition:
                 description: When phase, active or next will change.
                 format: date-time

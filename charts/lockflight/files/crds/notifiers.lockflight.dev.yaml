@@ -315,6 +315,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -347,6 +348,7 @@ spec:
                 - retryAt
                 - message
                 type: object
+                x-kubernetes-map-type: atomic
               lastDigest:
                 description: Time up to which the daily message was sent.
                 format: date-time
@@ -379,6 +381,7 @@ spec:
                   - stack
                   - sequence
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 5000
                 type: array
                 x-kubernetes-list-map-keys:
@@ -406,6 +409,7 @@ spec:
                   - about
                   - id
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 500
                 type: array
                 x-kubernetes-list-map-keys:

@@ -358,6 +358,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -408,6 +409,7 @@ spec:
                 - fencing
                 - startedAt
                 type: object
+                x-kubernetes-map-type: atomic
               finishedAt:
                 description: When the promotion reached a final phase.
                 format: date-time
@@ -442,6 +444,7 @@ spec:
                     maxItems: 32
                     type: array
                 type: object
+                x-kubernetes-map-type: atomic
               gates:
                 description: The result of one gate.
                 items:
@@ -486,9 +489,6 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
-                x-kubernetes-list-map-keys:
-                - name
-                x-kubernetes-list-type: map
               history:
                 description: A phase that the promotion entered.
                 items:
@@ -664,6 +664,7 @@ spec:
                 - digest
                 - namespace
                 type: object
+                x-kubernetes-map-type: atomic
               releaseDigest:
                 description: Digest of the release at deployment.
                 maxLength: 71
@@ -1013,6 +1014,7 @@ spec:
                   - state
                   - planDigest
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:

@@ -766,6 +766,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -879,6 +880,7 @@ spec:
                 required:
                 - approvals
                 type: object
+                x-kubernetes-map-type: atomic
               hotfixes:
                 description: Hotfixes in production. Absent if there were none.
                 properties:
@@ -897,6 +899,7 @@ spec:
                 required:
                 - count
                 type: object
+                x-kubernetes-map-type: atomic
               howToApprove:
                 description: The command that approves this rule.
                 maxLength: 2048
@@ -923,6 +926,7 @@ spec:
                 - at
                 - submitBy
                 type: object
+                x-kubernetes-map-type: atomic
               observed:
                 description: When each decision was first seen, for the minutes of
                   the board.
@@ -1019,6 +1023,7 @@ spec:
                 - end
                 - train
                 type: object
+                x-kubernetes-map-type: atomic
               train:
                 description: Train of releases created now.
                 maxLength: 253

@@ -680,6 +680,7 @@ spec:
                 required:
                 - since
                 type: object
+                x-kubernetes-map-type: atomic
               components:
                 description: The digest of a component's chart. It never changes once
                   written.
@@ -748,6 +749,7 @@ spec:
                   - lastTransitionTime
                   - reason
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 16
                 type: array
                 x-kubernetes-list-map-keys:
@@ -861,6 +863,7 @@ spec:
                   - digest
                   - deployedAt
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1000,6 +1003,7 @@ spec:
                   - name
                   - reference
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 256
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1106,6 +1110,7 @@ spec:
                   - production
                   - productionUntil
                   type: object
+                  x-kubernetes-map-type: atomic
                 maxItems: 8
                 type: array
                 x-kubernetes-list-map-keys:

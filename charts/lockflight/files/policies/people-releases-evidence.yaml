@@ -20,6 +20,11 @@ spec:
       - UPDATE
       resources:
       - releases/status
+  matchConditions:
+  - name: only-if
+    expression: |-
+      request.userInfo.?username.orValue('') != 'system:serviceaccount:lockflight-system:lockflight'
+      || object.?status.?evidence.orValue([]) != oldObject.?status.?evidence.orValue([])
   variables:
   - name: user
     expression: |-
