@@ -17,6 +17,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
 
 _INTERVAL: Final = timedelta(seconds=10)
+_FIRST_RETRY: Final = timedelta(seconds=3)
 _LAST_CONTACT_EVERY: Final = timedelta(minutes=5)
 """How often the status says that the cluster still answers."""
 
@@ -34,7 +35,7 @@ async def reconcile(deps: Deps, cluster: Cluster) -> datetime | None:
     if isinstance(access, Condition):
         await forget(deps, name)
         await _report(deps, cluster, None, access)
-        return now + deps.options.plan_retry
+        return _next_attempt(cluster, now, deps.options.plan_retry)
     try:
         access = access or await deps.clusters.agent(name)
         await deps.clusters.connect(name, access)
@@ -43,7 +44,7 @@ async def reconcile(deps: Deps, cluster: Cluster) -> datetime | None:
         connection = f"credentials in Secret {ref.name}" if ref is not None else "Deployment lockflight-agent there"
         text = f"{problem}. Check the network and the {connection}, and that the chart lockflight-target is installed"
         await _report(deps, cluster, None, _not_ready(cluster, reasons.UNREACHABLE, text, deps.clock.now()))
-        return deps.clock.now() + _INTERVAL
+        return _next_attempt(cluster, deps.clock.now(), _INTERVAL)
     ready = ready_condition(
         cluster,
         contact.uid,
@@ -57,6 +58,13 @@ async def reconcile(deps: Deps, cluster: Cluster) -> datetime | None:
         await check_regularly(deps, name)
     await _report(deps, cluster, contact, ready)
     return deps.clock.now() + _INTERVAL
+
+
+def _next_attempt(cluster: Cluster, now: datetime, longest: timedelta) -> datetime:
+    """Soon at first, because a Secret, a permission, or an agent usually arrives within seconds. Then less often."""
+    ready = find(cluster.status.conditions, reasons.READY)
+    failing_for = now - ready.last_transition_time if ready is not None and ready.status == "False" else timedelta()
+    return now + min(max(_FIRST_RETRY, failing_for / 2), longest)
 
 
 async def forget(deps: Deps, name: str) -> None:
