@@ -1,6 +1,7 @@
 """The operator process: ``python -m lockflight.main``, configured by environment variables (see ``settings``)."""
 
 import asyncio
+import gc
 import signal
 import sys
 from datetime import timedelta
@@ -37,6 +38,8 @@ def main(judged_by: Clock | None = None) -> int:
         print(f"invalid settings (LOCKFLIGHT_…): {explain(problem)}", file=sys.stderr)
         return 2
     configure_logging(settings.log_level)
+    # With the default of 700 new objects, parsing a single answer of the API server causes several collections.
+    gc.set_threshold(20_000)
     try:
         return asyncio.run(_run(settings, judged_by))
     except (PortError, OSError, ValueError) as problem:
@@ -112,7 +115,7 @@ async def _resync(operator: bootstrap.Operator) -> None:
     while True:
         await operator.clock.sleep(timedelta(seconds=pause))
         await operator.resync.compare()
-        operator.enqueuer.everything()
+        operator.enqueuer.resync()
         pause = operator.settings.resync_seconds
 
 

@@ -43,9 +43,9 @@ class FakeAdmission:
         self._fail()
         return self.static
 
-    async def crd_versions(self) -> tuple[str, ...]:
+    async def crd_version(self, kind: str) -> str:
         self._fail()
-        return (self.crds,)
+        return self.crds
 
     async def refused_by(self, forgery: Forgery) -> tuple[str, ...]:
         self.forged.append(forgery)

@@ -98,7 +98,8 @@ async def test_running_objects_in_uat_are_compared_every_minute(fake: FakeWorld)
 
 async def test_a_new_environment_is_compared_within_a_minute(fake: FakeWorld) -> None:
     loop = asyncio.ensure_future(keep_comparing(fake.process.deps))
-    await asyncio.sleep(0)
+    for _ in range(3):
+        await asyncio.sleep(0)
     await fake.advance(seconds=20)
     await _running(fake)
     fake.helm.mutate = _swap

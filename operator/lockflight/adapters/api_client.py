@@ -294,13 +294,11 @@ class KubeClient:
     ) -> AsyncIterator[tuple[int, Mapping[str, str], bytes]]:
         api = self._api
         try:
-            verb, url, sent, payload, _ = await api.param_serialize(
-                method,
-                target,
-                header_params=dict(headers),
-                body=dict(body) if isinstance(body, Mapping) else body,
-                auth_settings=self._auth(),
+            # The body is plain JSON already, so the library does not have to convert it.
+            verb, url, sent, _, _ = await api.param_serialize(
+                method, target, header_params=dict(headers), auth_settings=self._auth()
             )
+            payload = dict(body) if isinstance(body, Mapping) else body
             response = await api.call_api(
                 verb, url, sent, payload, _request_timeout=aiohttp.ClientTimeout(total=self._timeout)
             )

@@ -1,10 +1,9 @@
 """Implements the ports Hub, Target and Admission with a Kubernetes API server."""
 
-import asyncio
 import base64
 import binascii
 import re
-from collections import defaultdict
+from collections import OrderedDict, defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -49,7 +48,7 @@ class KubeCluster:
         self._rbac = VersionedLists(client, RbacObjects)
         self._namespaced_rbac: tuple[Items, Mapping[str, RbacObjects]] = ((), {})
         self._jobs = Jobs(client, clock)
-        self._rights: dict[tuple[Any, ...], tuple[datetime, bool]] = {}
+        self._rights: OrderedDict[tuple[Any, ...], tuple[datetime, bool]] = OrderedDict()
 
     async def get(self, kind: str, namespace: str, name: str) -> AnyObject | None:
         """A Lockflight object; None if it does not exist. Raises PortError, and ValueError if it cannot be parsed."""
@@ -167,8 +166,10 @@ class KubeCluster:
         path = path_of("apis", "authorization.k8s.io", "v1", "subjectaccessreviews")
         answer = await self._client.write("POST", path, review)
         allowed = answer.get("status", {}).get("allowed") is True
-        self._rights = {key: entry for key, entry in self._rights.items() if now - entry[0] < _RIGHTS_FOR}
         self._rights[question] = (now, allowed)
+        self._rights.move_to_end(question)
+        while now - next(iter(self._rights.values()))[0] >= _RIGHTS_FOR:
+            self._rights.popitem(last=False)
         return allowed
 
     async def live(self, namespace: str, refs: Sequence[Ref], *, pods: bool) -> Live:
@@ -365,12 +366,12 @@ class KubeAdmission:
         kinds = {path_of(*_REGISTRATION, plural): kind for plural, kind in _KINDS.items() if plural in served}
         return Registered(await self._lists.items(kinds, large=True), stamps=_STAMPS in served)
 
-    async def crd_versions(self) -> tuple[str, ...]:
-        """Uses two requests for metadata."""
-        names = (f"{BY_NAME[kind].plural}.{GROUP}" for kind in ("ChangeRequest", "Promotion"))
+    async def crd_version(self, kind: str) -> str:
+        """Reads from the API server's watch cache, through which it learns of a changed CRD itself."""
         root = ("apis", "apiextensions.k8s.io", "v1", "customresourcedefinitions")
-        definitions = await asyncio.gather(*(self._client.get(path_of(*root, name), accept=METADATA) for name in names))
-        return tuple(f"{crd['metadata']['uid']}/{crd['metadata']['resourceVersion']}" for crd in definitions)
+        path = path_of(*root, f"{BY_NAME[kind].plural}.{GROUP}")
+        metadata = (await self._client.get(path, {"resourceVersion": "0"}, accept=METADATA))["metadata"]
+        return f"{metadata['uid']}/{metadata['resourceVersion']}"
 
     async def static_policies(self, namespace: str) -> StaticPolicies:
         """Create a Lease as a dry run. Only a policy from a file refuses its name."""

@@ -71,7 +71,7 @@ class Copied(BaseModel):
 
     def with_fields(self, **fields: Any) -> Self:
         """A copy with these fields set. Unlike ``model_copy``, it refuses names that the model does not have."""
-        unknown = fields.keys() - type(self).model_fields.keys()
+        unknown = fields.keys() - type(self).__pydantic_fields__.keys()
         if unknown:
             raise TypeError(f"{type(self).__name__} has no field {', '.join(sorted(unknown))}")
         return self.model_copy(update=fields)

@@ -199,8 +199,8 @@ class Supervisor:
             "PATH": os.environ.get("PATH", os.defpath),
             "HOME": str(self.layout.root),
             "TMPDIR": str(private_folder(self.layout.data("tmp"))),
-            # Collect garbage half as often: processor time is scarcer than memory.
-            "GOGC": "200",
+            # Collect garbage less often: processor time is scarcer than memory.
+            "GOGC": "400",
             **program.env,
         }
         argv: list[str | Path] = [program.executable or self.record.tools / program.name, *program.args]

@@ -3,6 +3,7 @@
 import random
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
+from zlib import crc32
 
 import structlog
 
@@ -30,11 +31,12 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.change import bulk
 from lockflight.workflow.change import reconcile as change_reconcile
 from lockflight.workflow.live import unauthorized
+from lockflight.workflow.live.compare import compare_soon
 from lockflight.workflow.notifications import channel as notifier_channel
 from lockflight.workflow.promotion import reconcile as promotion_reconcile
 from lockflight.workflow.promotion.reconcile import interrupt
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import NAMESPACE, Key, key_of
+from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key, key_of
 from lockflight.workflow.runtime.store import Store, is_open
 
 # Adds objects to the queue when the store changes.
@@ -44,12 +46,24 @@ DEBOUNCE = timedelta(milliseconds=300)
 """How long to collect changes before updating a status that depends on other objects. Promotions never wait."""
 DEBOUNCE_ENVIRONMENT = timedelta(seconds=1)
 """The same for Environments, whose status is large and rarely urgent."""
+DEBOUNCE_PER_TARGET = timedelta(milliseconds=40)
+"""Environments with many applications wait this long for each, because their status grows with them."""
 DEBOUNCE_START = timedelta(seconds=2)
 """The same after a promotion has started. If it ends earlier, everything is updated once instead of twice."""
-
+RESYNC_TURNS = 12
+"""Objects that wait for an event are part of one in so many resyncs: by default, once an hour."""
 
 _OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 _WAITING = (None, Phase.WAITING, Phase.ON_HOLD)
+_ENDED_BY_EVENTS = (
+    reasons.EVIDENCE_MISSING,
+    reasons.CHANGE_MISSING,
+    reasons.RELEASE_HELD,
+    reasons.CHANGE_HELD,
+    reasons.APPLICATION_HELD,
+    reasons.ENVIRONMENT_HELD,
+)
+"""Reasons of closed gates that either do not depend on anything unwatched, or say when to check again."""
 
 
 class Enqueuer:
@@ -58,6 +72,7 @@ class Enqueuer:
     def __init__(self, deps: Deps, queue: WorkQueue[Key]) -> None:
         self._deps = deps
         self._queue = queue
+        self._resyncs = 0
 
     def changed(self, key: Key, old: AnyObject | None, new: AnyObject | None) -> None:
         """A Lockflight object changed from ``old`` to ``new``; None means that it did not or does not exist."""
@@ -73,6 +88,8 @@ class Enqueuer:
             self._deps.self_test.suspects.add(new.name)
         if old is not None and (new is None or new.terminating):
             _cancel_helm(self._deps, old.name)
+        if old is not None and old.break_glass is not None and new is not None and new.break_glass is None:
+            compare_soon(self._deps, new)
         keys, own = self._deps.store.readers_of_namespace(old, new), None
         if new is not None and STACK_LABEL in new.labels:
             own = Key(NAMESPACE, "", new.name)
@@ -84,10 +101,14 @@ class Enqueuer:
         for key in keys:
             if key.kind == "Promotion" or key == at_once:
                 self._queue.add(key)
-            elif started:
-                self._queue.add_at(key, now + DEBOUNCE_START)
             else:
-                self._queue.add_at(key, now + (DEBOUNCE_ENVIRONMENT if key.kind == "Environment" else DEBOUNCE))
+                self._queue.add_at(key, now + max(self._debounce(key), DEBOUNCE_START if started else DEBOUNCE))
+
+    def _debounce(self, key: Key) -> timedelta:
+        obj = self._deps.store.find(key)
+        if isinstance(obj, Environment):
+            return max(DEBOUNCE_ENVIRONMENT, DEBOUNCE_PER_TARGET * len(obj.status.targets))
+        return DEBOUNCE
 
     def stacks(self, names: Collection[str]) -> None:
         """Add the unfinished objects of these stacks."""
@@ -96,8 +117,23 @@ class Enqueuer:
                 self._queue.add(key_of(obj))
 
     def everything(self) -> None:
-        """Add all unfinished objects: at startup, and regularly in case a watch missed something."""
-        for obj in unfinished(self._deps):
+        """Add all unfinished objects, at startup."""
+        self._add_with_namespaces(unfinished(self._deps))
+
+    def resync(self) -> None:
+        """Add unfinished objects again, because rights, ConfigMaps, and Secrets change without a watch event.
+
+        Objects that none of this can move on take turns.
+        """
+        self._resyncs += 1
+        self._add_with_namespaces(
+            obj
+            for obj in unfinished(self._deps)
+            if not _waits_for_event(obj) or (crc32(obj.metadata.uid.encode()) + self._resyncs) % RESYNC_TURNS == 0
+        )
+
+    def _add_with_namespaces(self, objects: Iterable[AnyObject]) -> None:
+        for obj in objects:
             self._queue.add(key_of(obj))
         for namespace in self._deps.store.namespaces.values():
             if STACK_LABEL in namespace.labels:
@@ -134,6 +170,17 @@ def _finished(obj: AnyObject) -> bool:
             return obj.status.phase in (FreezePhase.ENDED, FreezePhase.LIFTED)
         case Delegation():
             return obj.status.phase in (DelegationPhase.ENDED, DelegationPhase.REVOKED)
+        case _:
+            return False
+
+
+def _waits_for_event(obj: AnyObject) -> bool:
+    """Whether the object stays as it is until a watch reports something, or until a time that is in the queue."""
+    match obj:
+        case Promotion() if obj.status.phase in _WAITING:
+            return any(gate.reason in _ENDED_BY_EVENTS for gate in obj.status.gates)
+        case Release():
+            return obj.status.digest is not None and not obj.status.in_use
         case _:
             return False
 
@@ -259,11 +306,17 @@ async def _guard_from_pruning(deps: Deps, key: Key) -> None:
         await _set_annotations(deps, obj, prune_guard(obj.metadata, in_use=obj.status.in_use))
     elif isinstance(obj, Release):
         # All releases of the application, because each new one changes which are needed for a rollback.
-        releases = tuple(deps.store.siblings(key.namespace, obj.spec.application).values())
-        kept_releases = rollback_releases(releases)
-        for release in releases:
-            in_use = release.status.in_use or release.metadata.name in kept_releases
-            await _set_annotations(deps, release, prune_guard(release.metadata, in_use=in_use))
+        place = (Index.RELEASES_OF_APPLICATION, key.namespace, obj.spec.application)
+        releases = deps.store.siblings(key.namespace, obj.spec.application).values()
+        for each, annotations in deps.store.cached(("prune guards", *place), [place], lambda: _prune_guards(releases)):
+            await _set_annotations(deps, each, annotations)
+
+
+def _prune_guards(releases: Collection[Release]) -> list[tuple[Release, Mapping[str, str | None]]]:
+    """The releases whose annotations have to change, and how."""
+    kept = rollback_releases(releases)
+    guards = ((r, prune_guard(r.metadata, in_use=r.status.in_use or r.metadata.name in kept)) for r in releases)
+    return [(each, annotations) for each, annotations in guards if annotations]
 
 
 async def _set_annotations(deps: Deps, obj: AnyObject, annotations: Mapping[str, str | None]) -> None:

@@ -101,10 +101,24 @@ async def log_in(**kwargs: object) -> Session | None:
     return session(credentials) if credentials is not None else None
 
 
+class _NoDiffs(kopf.DiffBaseStorage):
+    """Kopf would copy every object for a comparison that only handlers of changes use, and there are none."""
+
+    def build(self, **_: object) -> kopf.BodyEssence:
+        return {}
+
+    def fetch(self, **_: object) -> None:
+        return None
+
+    def store(self, **_: object) -> None:
+        return None
+
+
 def kopf_settings() -> kopf.OperatorSettings:
     """Kopf's settings that differ from the defaults."""
     settings = kopf.OperatorSettings()
     settings.posting.enabled = False
+    settings.persistence.diffbase_storage = _NoDiffs()
     settings.peering.standalone = True
     # The CRDs are installed. Watching them would require a permission for all CRDs in the cluster.
     settings.scanning.disabled = True

@@ -19,7 +19,7 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import Ladder
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest
+from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest, version_label
 from lockflight.policy.terms.rights import Rights, Signature
 from lockflight.policy.terms.verdicts import Verdict, waiting
 
@@ -84,6 +84,15 @@ class ApplicationReleases(dict[str, Release]):
     def by_digest(self) -> Mapping[str, Release]:
         """Releases by short digest, as in the labels of Helm's storage."""
         return {short_digest(r.status.digest): r for r in self.values() if r.status.digest}
+
+    @cached_property
+    def by_labels(self) -> Mapping[tuple[str, str], list[Release]]:
+        """Releases by version and short digest, as in the labels of Helm's storage."""
+        releases = defaultdict(list)
+        for release in self.values():
+            if release.status.digest is not None:
+                releases[version_label(release.spec.version), short_digest(release.status.digest)].append(release)
+        return dict(releases)
 
     @cached_property
     def adopted_helm_releases(self) -> frozenset[str]:

@@ -193,8 +193,8 @@ class Admission(Protocol):
         """
         ...
 
-    async def crd_versions(self) -> tuple[str, ...]:
-        """The versions of the CRDs of promotions and changes, read afresh. Raises PortError."""
+    async def crd_version(self, kind: str) -> str:
+        """The current version of the CRD of a Lockflight kind. Raises PortError."""
         ...
 
     async def refused_by(self, forgery: Forgery) -> tuple[str, ...]:

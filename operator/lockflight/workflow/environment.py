@@ -1,6 +1,5 @@
 """Reconcile an Environment: validate it, show its rules and what runs, and manage access to its target namespaces."""
 
-import operator
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -62,6 +61,7 @@ from lockflight.workflow.live.unauthorized import break_glass_condition
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import truncate, write_status
+from lockflight.workflow.runtime.store import are_identical
 
 
 def upstream_withdrawn_condition(
@@ -223,7 +223,7 @@ async def reconcile_access(deps: Deps, name: str) -> datetime | None:
     environment = _environment(deps, namespace)
     objects, cluster = await read_target_rbac(deps, name), await read_cluster_rbac(deps, cluster_of(name))
     inputs = _inputs(deps, namespace, cluster)
-    if environment is not None and inputs and _are_same(inputs, deps.access_inputs.pop(name, ())):
+    if environment is not None and inputs and are_identical(inputs, deps.access_inputs.pop(name, ())):
         deps.access_inputs[name] = inputs
         return deps.clock.now() + _interval(environment)
     declared_bindings, widen, next_check = await _declared_bindings(deps, environment)
@@ -274,11 +274,7 @@ def _inputs(deps: Deps, namespace: TargetNamespace, cluster: object) -> tuple[ob
         return ()
     environments = deps.store.list_cached(Environment, deps.options.root_namespace, stack)
     changes = changes_with_access(deps, stack, namespace.labels.get(ENVIRONMENT_LABEL, ""))
-    return (rbac[1], cluster, environments, namespace, *changes)
-
-
-def _are_same(inputs: tuple[object, ...], other: tuple[object, ...]) -> bool:
-    return len(inputs) == len(other) and all(map(operator.is_, inputs, other))
+    return (rbac[1], cluster, *environments, namespace, *changes)
 
 
 def _environment(deps: Deps, namespace: TargetNamespace) -> Environment | None:

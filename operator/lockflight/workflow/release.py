@@ -20,6 +20,7 @@ from lockflight.policy.changes.automatic import (
     environments_to_draft_for,
     promotion_name,
 )
+from lockflight.policy.changes.history import ApplicationHistory
 from lockflight.policy.changes.hotfix import back_merge, back_merged_condition
 from lockflight.policy.changes.standard import check_pattern
 from lockflight.policy.promotion.obstacles import describe_obstacles, environments_to_plan, find_obstacles
@@ -120,10 +121,9 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     status, retry_at = await _resolve_charts(deps, release)
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
-    promotions_of_application = _promotions_of_application(deps, release)
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
     needs = {name: tuple(e.spec.exit.sign_offs) if e.spec.exit else () for name, e in effective_environments.items()}
-    rows = updated_passages(status.environments, release, promotions_of_application, environments, now, needs)
+    rows = updated_passages(status.environments, release, _relevant_promotions(deps, release), environments, now, needs)
     running = any(row.running_since is not None for row in rows)
     passed = ", ".join(row.name for row in rows if row.signed)
     # If not all clusters of an environment got it, no proof says that it runs in some of them.
@@ -159,9 +159,7 @@ def _with_back_merge(
         n: calendar_of(deps, stack, e) for n, e in effective_environments.items() if e.spec.tier is Tier.PRODUCTION
     }
     status = release.status.with_fields(
-        back_merge=back_merge(
-            release, production, {r.metadata.name: r for r in _releases_of_application(deps, release)}
-        )
+        back_merge=back_merge(release, production, deps.store.siblings(stack, release.spec.application))
     )
     back_merged = back_merged_condition(release.with_fields(status=status), now)
     if back_merged is not None:
@@ -181,16 +179,25 @@ def _warn_if_back_merge_overdue(deps: Deps, before: Release, after: Release) -> 
         deps.events.emit(after, Severity.WARNING, overdue, new.message)
 
 
-def _promotions_of_application(deps: Deps, release: Release) -> tuple[Promotion, ...]:
-    """All promotions of the application: those of other releases can replace this one, or restore it when they fail."""
-    stack, application = release.metadata.namespace, release.spec.application
-    with deps.store.without_tracking():
-        promotions = deps.store.promotions_of(stack, application)
-    runs = any(row.running_since is not None for row in release.status.environments)
-    if runs or any(p.status.execution is not None and p.status.verified_at is None and is_open(p) for p in promotions):
-        # Track these reads only here: there may be thousands of old releases.
-        return deps.store.promotions_of(stack, application)
-    return promotions
+def _history(deps: Deps, release: Release) -> ApplicationHistory:
+    """The history of the release's application. Changes of it do not trigger a reconciliation."""
+    store, stack, application = deps.store, release.metadata.namespace, release.spec.application
+    indexes = (Index.PROMOTIONS_OF_APPLICATION, Index.RELEASES_OF_APPLICATION)
+    with store.without_tracking():
+        return store.cached(
+            ("history", stack, application),
+            [(index, stack, application) for index in indexes],
+            lambda: ApplicationHistory(store.promotions_of(stack, application), store.siblings(stack, application)),
+        )
+
+
+def _relevant_promotions(deps: Deps, release: Release) -> tuple[Promotion, ...]:
+    """Its own promotions, and those of other releases that can replace this one, or restore it when they fail."""
+    history = _history(deps, release)
+    if history.is_deploying or any(row.running_since is not None for row in release.status.environments):
+        # Track this read only here: there may be thousands of old releases.
+        deps.store.promotions_of(release.metadata.namespace, release.spec.application)
+    return history.promotions_for(release)
 
 
 async def _resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, datetime | None]:
@@ -264,16 +271,12 @@ async def _create_automatic_promotions(
     environments = tuple(deps.store.list(Environment, stack))
     uids = {e.metadata.name: e.metadata.uid for e in environments}
     # Other objects can only make an automatic promotion unnecessary, so their changes need not trigger this.
-    with deps.store.without_tracking():
-        promotions = tuple(
-            automatic_promotions(
-                release,
-                effective_environments,
-                uids,
-                _promotions_of_application(deps, release),
-                _releases_of_application(deps, release),
-            )
+    history = _history(deps, release)
+    promotions = tuple(
+        automatic_promotions(
+            release, effective_environments, uids, history.promotions_for(release), history.highest_releases
         )
+    )
     for promotion in promotions:
         if promotion.not_before is not None and promotion.not_before > deps.clock.now():
             retry_at = min(retry_at or promotion.not_before, promotion.not_before)
@@ -306,10 +309,6 @@ async def _create_automatic_promotions(
     return retry_at
 
 
-def _releases_of_application(deps: Deps, release: Release) -> tuple[Release, ...]:
-    return tuple(deps.store.siblings(release.metadata.namespace, release.spec.application).values())
-
-
 async def draft_changes(deps: Deps, release: Release) -> datetime | None:
     """Create missing drafts; returns when to try again if one could not be assessed or created."""
     stack, retry_at = release.metadata.namespace, deps.clock.now() + deps.options.plan_retry
@@ -318,6 +317,7 @@ async def draft_changes(deps: Deps, release: Release) -> datetime | None:
     if not any(g.spec.change_control and g.spec.change_control.draft for g in effective_environments.values()):
         return None
     # Other objects can only make a draft unnecessary, so their changes need not trigger this.
+    history = _history(deps, release)
     with deps.store.without_tracking():
         changes = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)
         environments_to_draft = tuple(
@@ -325,8 +325,8 @@ async def draft_changes(deps: Deps, release: Release) -> datetime | None:
                 release,
                 effective_environments,
                 {name: e.metadata.uid for name, e in environments.items()},
-                deps.store.promotions_of(stack, release.spec.application),
-                tuple(deps.store.siblings(stack, release.spec.application).values()),
+                history.promotions_for(release),
+                history.highest_releases,
                 (*changes, *(own_part for _, own_part in bulk_changes(deps, stack))),
             )
         )

@@ -93,7 +93,7 @@ def higher_version_promoted(release: Release, promotions: Sequence[Promotion], r
     versions = {r.metadata.name: version_order(r.spec.version) for r in releases}
     own_version = version_order(release.spec.version)
     return any(
-        _is_active_or_succeeded(p) and versions.get(p.spec.release_ref.name, own_version) > own_version
+        is_active_or_succeeded(p) and versions.get(p.spec.release_ref.name, own_version) > own_version
         for p in promotions
     )
 
@@ -114,7 +114,8 @@ def was_deployed_to(release: Release, environment: str, uids: Mapping[str, str])
     )
 
 
-def _is_active_or_succeeded(promotion: Promotion) -> bool:
+def is_active_or_succeeded(promotion: Promotion) -> bool:
+    """Whether the promotion has not ended yet, or has succeeded."""
     phase = promotion.status.phase
     return phase is None or not phase.final or phase is Phase.SUCCEEDED
 

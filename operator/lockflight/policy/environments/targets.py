@@ -10,6 +10,7 @@ from typing import Final
 from lockflight.api.environment import HelmRevision, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Passage, Release
+from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest, version_label
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
@@ -334,15 +335,14 @@ def application_revisions(
 
 
 def obsolete_helm_releases(
-    revisions: Sequence[Revision], release: Release, all_releases: Iterable[Release]
+    revisions: Sequence[Revision], release: Release, all_releases: Mapping[str, Release]
 ) -> tuple[str, ...]:
     """Helm releases deployed for earlier releases in ``all_releases`` that ``release`` no longer contains.
 
     Helm releases that cannot be attributed to the application are kept.
     """
     planned = release.spec.helm_releases()
-    releases = tuple(all_releases)
-    digests = {short_digest(r.status.digest) for r in releases if r.status.digest}
+    digests = ApplicationReleases.of(all_releases).by_digest
     return tuple(
         sorted({r.helm_release for r in revisions if r.promotion_uid and r.release_digest in digests} - planned)
     )

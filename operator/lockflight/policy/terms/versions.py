@@ -9,7 +9,7 @@ import semver
 _CONFIG: Final = re.compile(r"\+cfg\.([1-9][0-9]*)$")
 
 
-@lru_cache(maxsize=4096)
+@lru_cache(maxsize=16_384)
 def parse_version(version: str) -> semver.Version:
     """Parse a semantic version, with a cache. Raises ValueError if it is invalid."""
     return semver.Version.parse(version)

@@ -57,10 +57,13 @@ class RecordComparer:
                 log.warning("could not compare the audit trail with Helm's storage", stack=stack, problem=str(problem))
 
     async def _compare(self, stack: str, *, due: bool) -> None:
-        first, before, _ = await self._findings(stack)
-        # A deployment between reading Helm's storage and the records looks like a difference, but not twice.
         head = (await self.trail.spans())[stack].head
         findings, observed, records = await self._findings(stack)
+        first, before = findings, observed
+        if findings:
+            # A deployment between reading Helm's storage and the records looks like a difference, but not twice.
+            head = (await self.trail.spans())[stack].head
+            findings, observed, records = await self._findings(stack)
         confirmed = [finding for finding in findings if finding in first]
         # What was read only once was not compared: nothing in it could be confirmed.
         unread = {**before.unread, **observed.unread}

@@ -261,7 +261,7 @@ def _summary(
             for c in plan.components
         ),
     ]
-    releases = deps.store.siblings(release.metadata.namespace, release.spec.application).values()
+    releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
     parts += [f"{name}: removed" for name in obsolete_helm_releases(revisions, release, releases)]
     text = "; ".join(parts)
     return text if len(text) <= _SUMMARY else text[: _SUMMARY - 1] + "…"

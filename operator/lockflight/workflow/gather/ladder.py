@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
+from itertools import islice
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -192,10 +193,10 @@ async def read_target_rbac(deps: Deps, namespace: str) -> Sequence[Mapping[str, 
 
     If the hub has many, those of all its namespaces are read together, and cached for 30 seconds. Raises PortError.
     """
-    hub_namespaces = (
-        target_namespace for target_namespace in deps.store.namespaces.values() if not cluster_of(target_namespace.name)
+    on_hub = (
+        name for name, each in deps.store.namespaces.items() if STACK_LABEL in each.labels and not cluster_of(name)
     )
-    if cluster_of(namespace) or sum(STACK_LABEL in space.labels for space in hub_namespaces) <= _FEW_TARGETS:
+    if cluster_of(namespace) or next(islice(on_hub, _FEW_TARGETS, None), None) is None:
         return await deps.target.rbac(namespace)
     async with deps.reading_rbac[""]:
         now, cached = deps.clock.now(), deps.all_namespaced_rbac

@@ -1,6 +1,7 @@
 """Other applications in the target environment that the release requires, or that require it."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
@@ -77,11 +78,8 @@ def verified_alongside(
         return ()
     rows = running_targets(deps, environment)
     # If clusters run different releases of an application, it is unknown which one counts.
-    clear = {
-        row.application: row
-        for row in rows
-        if all(r.release == row.release for r in rows if r.application == row.application)
-    }
+    releases = Counter(name for name, _ in {(row.application, row.release) for row in rows})
+    clear = {row.application: row for row in rows if releases[row.application] == 1}
     return verified_neighbors([row for name, row in clear.items() if name != application], deployed_at)
 
 

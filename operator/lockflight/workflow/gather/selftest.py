@@ -182,7 +182,7 @@ async def check_forever(deps: Deps, changed: asyncio.Event, differs: Callable[[f
         while not changed.is_set():
             if failed := _failed_forgeries(deps):
                 # A new policy takes effect after about a second, so failures are checked again sooner.
-                await _wait_for_first(changed.wait(), deps.clock.sleep(INTERVAL_AFTER_FAILURE))
+                await deps.sleep_unless(changed, INTERVAL_AFTER_FAILURE)
                 differs(await _check(deps, failed))
             else:
                 now, remaining = _next_forgeries(deps, remaining or _all_forgeries(deps))
@@ -236,9 +236,9 @@ async def _check_evenly(deps: Deps, planned: Sequence[_Planned], changed: asynci
     before = _known_results(deps)
     await _compare(deps)
     if not planned:
-        await _wait_for_first(changed.wait(), deps.clock.sleep(INTERVAL))
+        await deps.sleep_unless(changed, INTERVAL)
     for each in planned:
-        await _wait_for_first(changed.wait(), deps.clock.sleep(INTERVAL / len(planned)))
+        await deps.sleep_unless(changed, INTERVAL / len(planned))
         if changed.is_set():
             break
         if await _probe_again(deps, *each) != AdmissionStatus():
@@ -334,7 +334,7 @@ async def _probe_or_reuse(deps: Deps, forgery: Forgery, comparing: Awaitable[Non
     if earlier is not None and deps.clock.now() - earlier.at < _REUSED_FOR:
         # Only now, so that a single promotion needs no request for it.
         await comparing
-        versions = await _admission_versions(deps)
+        versions = await _admission_versions(deps, forgery.kind)
         if versions is not None and earlier.versions == versions:
             return AdmissionStatus()
     tested_at, outcome = deps.clock.now(), await _run_probe(deps, forgery)
@@ -345,14 +345,14 @@ async def _probe_or_reuse(deps: Deps, forgery: Forgery, comparing: Awaitable[Non
     return outcome
 
 
-async def _admission_versions(deps: Deps) -> object:
-    """Changes whenever a policy, binding, or CRD does; None if that is not known."""
+async def _admission_versions(deps: Deps, kind: str) -> object:
+    """Changes whenever a policy, a binding, or the CRD of ``kind`` does; None if that is not known."""
     results = deps.self_test
     try:
-        crds = await deps.admission.crd_versions()
+        crd = await deps.admission.crd_version(kind)
     except PortError:
         return None
-    return (results.generation, crds) if results.registered is not None else None
+    return (results.generation, crd) if results.registered is not None else None
 
 
 async def _run_probe(deps: Deps, forgery: Forgery) -> AdmissionStatus:
@@ -425,12 +425,3 @@ def _update_metrics(deps: Deps) -> None:
     deps.metrics.gauge("self_test_failures", compared + bool(results.unknown), half="compare")
     deps.metrics.gauge("self_test_failures", probes, half="probe")
     deps.metrics.gauge("other_mutators", len(results.comparison.other_mutators) if results.comparison else 0)
-
-
-async def _wait_for_first(*waits: Awaitable[object]) -> None:
-    tasks = [asyncio.ensure_future(wait) for wait in waits]
-    try:
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for task in tasks:
-            task.cancel()

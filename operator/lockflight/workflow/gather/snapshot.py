@@ -22,14 +22,14 @@ from lockflight.policy.changes.emergency import has_debts_for, is_emergency
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.waves import promotions_in
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, TargetPromotions
-from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest, version_label
+from lockflight.policy.snapshot import ApplicationReleases, EffectiveEnvironment, Snapshot, TargetPromotions
+from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.rule_objects import calendar_of
 from lockflight.workflow.runtime.deps import Deps, ReadContext
-from lockflight.workflow.runtime.keys import Index, Key
+from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.store import Store
 
 _RULES = ("Environment", "FreezeWindow", "ReleaseCalendar")
@@ -170,7 +170,12 @@ def apply_baseline(
 ) -> EffectiveEnvironment:
     """An environment with the baseline of its tier applied. Rules that cannot be parsed are reported as problems."""
     baseline = baseline_for_tier(baselines, environment.spec.tier)
-    effective = merge_baseline(environment, baseline, tuple(stack))
+    environments = tuple(stack)
+    effective = context.store.derived(
+        key_of(environment),
+        (environment, baseline, *environments),
+        lambda: merge_baseline(environment, baseline, environments),
+    )
     namespaces = (environment.metadata.namespace, context.options.root_namespace)
     unread = sorted(
         f"{key} cannot be read ({problem}): fix it"
@@ -178,7 +183,7 @@ def apply_baseline(
     )
     stack_namespace = context.store.namespace(environment.metadata.namespace)
     unheld = separation_unenforced(effective, stack_namespace.labels if stack_namespace else {})
-    return replace(effective, problems=(*effective.problems, *unheld, *unread))
+    return replace(effective, problems=(*effective.problems, *unheld, *unread)) if unheld or unread else effective
 
 
 def candidate_changes(context: ReadContext, promotion: Promotion) -> tuple[ChangeRequest, ...]:
@@ -330,11 +335,8 @@ def releases_in_production(
     if effective.spec.tier is not Tier.PRODUCTION:
         return ()
     running = {(r.version, r.release_digest) for r in revisions if r.status is HelmStatus.DEPLOYED}
-    return tuple(
-        r
-        for r in snapshot.releases_by_name.values()
-        if r.status.digest is not None and (version_label(r.spec.version), short_digest(r.status.digest)) in running
-    )
+    by_labels = ApplicationReleases.of(snapshot.releases_by_name).by_labels
+    return tuple(release for labels in sorted(running) for release in by_labels.get(labels, ()))
 
 
 def helm_releases_of_others(context: ReadContext, release: Release, environment: Environment) -> dict[str, str]:

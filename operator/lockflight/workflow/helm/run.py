@@ -260,8 +260,7 @@ async def report_pod_problems(run: Run, workloads: Collection[Ref]) -> AsyncIter
 async def _watch_pods(run: Run, workloads: Collection[Ref], ended: asyncio.Event) -> None:
     reported = frozenset[tuple[str, str]]() if run.status.waits_for == WAITS_FOR_HELM else None
     checks = 0
-    while not await _action_ended(
-        run,
+    while not await run.deps.sleep_unless(
         ended,
         FIRST_CHECK_AFTER if not checks else CHECK_INTERVAL if checks < _FREQUENT_CHECKS else SLOW_CHECK_INTERVAL,
     ):
@@ -285,17 +284,6 @@ async def _watch_pods(run: Run, workloads: Collection[Ref], ended: asyncio.Event
         reported = now
     if reported:
         run.status = run.status.with_fields(waits_for=WAITS_FOR_HELM)
-
-
-async def _action_ended(run: Run, ended: asyncio.Event, pause: timedelta) -> bool:
-    """Wait for at most ``pause``. Returns whether the action ended."""
-    waits = [asyncio.ensure_future(ended.wait()), asyncio.ensure_future(run.deps.clock.sleep(pause))]
-    try:
-        await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for each in waits:
-            each.cancel()
-    return ended.is_set()
 
 
 async def _pod_problems(run: Run, workloads: Collection[Ref]) -> tuple[PodProblem, ...]:

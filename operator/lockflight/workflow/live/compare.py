@@ -6,17 +6,18 @@ ConfigurationPending).
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Any, Final
 
 import structlog
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
-from lockflight.api.common import Condition, Tier, condition, find, merge
+from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Condition, Tier, condition, find, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.environments.targets import removal_has_begun
 from lockflight.policy.environments.waves import promotion_in, promotions_in
 from lockflight.policy.live.facts import has_pods, ref_of
@@ -40,7 +41,7 @@ from lockflight.workflow.live.drift import check_and_revert_drift, record_differ
 from lockflight.workflow.plans.planning import plan_for
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.status import write_status
 
 SOURCES_INTERVAL: Final = timedelta(minutes=5)
@@ -114,17 +115,36 @@ def describe_differences(differences: Sequence[Difference]) -> str:
 
 
 async def keep_comparing(deps: Deps) -> None:
-    """Compare each environment every minute, forever: one at a time, first the one that has waited longest."""
-    compared_at: dict[str, datetime] = {}
+    """Compare each environment every minute, forever: one at a time, and new ones first."""
+    this_round: list[Key] = []
+    remaining: list[Key] = []
+    pause = COMPARE_INTERVAL / max(1, len(_environments_to_compare(deps)))
     while True:
-        await deps.clock.sleep(COMPARE_INTERVAL / max(1, len(_environments_to_compare(deps))))
-        environments = {each.metadata.uid: each for each in _environments_to_compare(deps)}
-        compared_at = {uid: at for uid, at in compared_at.items() if uid in environments}
-        if environments:
-            never = datetime.min.replace(tzinfo=UTC)
-            uid = min(environments, key=lambda each: compared_at.get(each, never))
-            compared_at[uid] = deps.clock.now()
-            await _compare_safely(deps, environments[uid])
+        await deps.sleep_unless(deps.comparison_requested, pause)
+        deps.comparison_requested.clear()
+        requested, deps.compare_first = deps.compare_first, set()
+        if not remaining:
+            position = {key: number for number, key in enumerate(this_round)}
+            remaining = sorted(map(key_of, _environments_to_compare(deps)), key=lambda key: position.get(key, -1))
+            this_round, pause = list(remaining), COMPARE_INTERVAL / max(1, len(remaining))
+        for key in dict.fromkeys((*requested, *remaining[:1])):
+            environment = deps.store.find(key)
+            if isinstance(environment, Environment):
+                await _compare_safely(deps, environment)
+        del remaining[:1]
+
+
+def compare_soon(deps: Deps, namespace: TargetNamespace) -> None:
+    """Look for drift in a namespace without waiting for its turn, because somebody had break-glass access."""
+    key = Key("Environment", namespace.labels.get(STACK_LABEL, ""), namespace.labels.get(ENVIRONMENT_LABEL, ""))
+    environment = deps.store.find(key)
+    if not isinstance(environment, Environment):
+        return
+    for row in environment.status.targets:
+        if row.namespace == namespace.name:
+            deps.drift_checks.pop(environment.in_cluster_of(row).target_key(row.application), None)
+            deps.compare_first.add(key)
+            deps.comparison_requested.set()
 
 
 async def compare_targets(deps: Deps) -> None:

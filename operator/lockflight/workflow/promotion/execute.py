@@ -72,9 +72,7 @@ async def execute(
         await remediate(run, Failure(message, aborted=promotion.spec.abort))
         return None
     s = gathered.snapshot
-    await seal_intent(
-        run, gathered, obsolete_helm_releases(s.revisions, run.release, tuple(s.releases_by_name.values()))
-    )
+    await seal_intent(run, gathered, obsolete_helm_releases(s.revisions, run.release, s.releases_by_name))
     stopped = await _apply_components(run, _rollback_revisions(s), resumed=resumed)
     if isinstance(stopped, Pause):
         return stopped.until
@@ -361,7 +359,7 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
 
 async def _uninstall_removed_components(run: Run, s: Snapshot, release: Release) -> None:
     """Uninstall the components that this release no longer has, once the others are verified."""
-    for name in obsolete_helm_releases(s.revisions, release, tuple(s.releases_by_name.values())):
+    for name in obsolete_helm_releases(s.revisions, release, s.releases_by_name):
         async with run.slot():
             await run.fence()
             result = await run.deps.helm.uninstall(run.namespace, name, run.timeout)

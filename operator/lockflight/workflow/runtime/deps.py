@@ -26,6 +26,7 @@ from lockflight.ports.helm import Helm
 from lockflight.ports.kubernetes import Admission, Hub, Target
 from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNotify, Notify
 from lockflight.workflow.runtime.caches import PlanCache, RenderCache, RevisionCache
+from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.slots import LONG_SECONDS, ChangeWriters, DeploymentSlots
 from lockflight.workflow.runtime.store import Store
 
@@ -175,7 +176,7 @@ class Deps:
     self_test: SelfTestResults = field(default_factory=SelfTestResults)
     """Written only by gather/selftest.py."""
     last_snapshots: OrderedDict[str, Snapshot] = field(default_factory=OrderedDict)
-    """By promotion UID: what was last read for a promotion that waits. Written by gather/expected.py."""
+    """By promotion UID: what was last read for a promotion that waits. Written by gather/snapshot.py."""
     cluster_tests: dict[str, ClusterTest] = field(default_factory=dict)
     """By cluster, without the hub. Written only by gather/clusters.py."""
     running_promotions: dict[str, RunningPromotion] = field(default_factory=dict)
@@ -194,6 +195,9 @@ class Deps:
     """By environment UID and application: differences from what was applied. Written by live/compare.py."""
     drift_checks: dict[tuple[str, str], DriftCheck] = field(default_factory=dict)
     """By environment UID and application: the last drift check."""
+    compare_first: set[Key] = field(default_factory=set)
+    """Environments to compare out of turn. Written by live/compare.py, which sets ``comparison_requested`` then."""
+    comparison_requested: asyncio.Event = field(default_factory=asyncio.Event)
     data_classes: dict[tuple[str, tuple[Ref, ...]], tuple[datetime, Mapping[Ref, str] | PlanProblem]] = field(
         default_factory=dict
     )
@@ -209,7 +213,7 @@ class Deps:
     reading_rbac: defaultdict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
     """By cluster, so that one that does not answer holds up no other."""
     access_inputs: dict[str, tuple[object, ...]] = field(default_factory=dict)
-    """By target namespace: the inputs of the last check that changed nothing. Written by environments/access.py."""
+    """By target namespace: the inputs of the last check that changed nothing. Written by environment.py."""
     access_holders: dict[str, tuple[datetime, tuple[Holding, ...]]] = field(default_factory=dict)
     """By target namespace: who has which access there, and when that was read. Written by gather/ladder.py."""
     process_key: bytes = field(default_factory=partial(token_bytes, 32), repr=False)
@@ -227,6 +231,16 @@ class Deps:
         except asyncio.CancelledError:
             task.cancel()
             raise
+
+    async def sleep_unless(self, event: asyncio.Event, duration: timedelta) -> bool:
+        """Sleep for ``duration``, or until ``event`` is set. Returns whether it is set."""
+        waits = [asyncio.ensure_future(event.wait()), asyncio.ensure_future(self.clock.sleep(duration))]
+        try:
+            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for each in waits:
+                each.cancel()
+        return event.is_set()
 
     @property
     def digest_key(self) -> bytes:

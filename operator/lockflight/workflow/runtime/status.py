@@ -31,6 +31,8 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
     With ``guarded``, the write fails if the object was modified since it was read. Use that for intents and decisions.
     Raises PortError; after a ConflictError, gather and decide again.
     """
+    if status == obj.status:
+        return obj
     target = obj.with_fields(status=status)
     patch = merge_patch(obj.status.dump(), target.status.dump())
     if not patch:

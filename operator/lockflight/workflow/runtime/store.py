@@ -3,6 +3,7 @@
 It can be stale: read from the API server again before anything irreversible.
 """
 
+import operator
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -32,7 +33,7 @@ T = TypeVar("T", bound=AnyObject)
 V = TypeVar("V")
 Place = tuple[type[AnyObject], str] | tuple[Index, str, str]
 """The objects of a kind in a namespace, or those with a value in an index."""
-_MOST_KEPT = 1024
+_MOST_KEPT = 4096
 _APPLICATION = Index.RELEASES_OF_APPLICATION
 _UNREADABLE = "objects that do not parse"
 _APPLICATIONS = "applications"
@@ -48,6 +49,7 @@ class Store:
     def __init__(self) -> None:
         self._buckets: dict[tuple[str, str], dict[str, AnyObject]] = defaultdict(dict)
         self.namespaces: dict[str, TargetNamespace] = {}
+        self._of_stack: dict[str, dict[str, TargetNamespace]] = defaultdict(dict)
         self._listed: dict[str, dict[tuple[str, ...], tuple[AnyObject, ...]]] = {}
         self._indexed: dict[tuple[Index, str, str], dict[str, AnyObject]] = defaultdict(dict)
         self._applications: dict[str, set[str]] = defaultdict(set)
@@ -55,6 +57,7 @@ class Store:
         self._changes: Counter[Place] = Counter()
         """How often what is in a place has changed."""
         self._kept: OrderedDict[tuple[str, ...], tuple[tuple[int, ...], set[Topic], object]] = OrderedDict()
+        self._derived: dict[Key, tuple[tuple[object, ...], object]] = {}
         self._siblings: dict[tuple[str, str], ApplicationReleases] = {}
         self._others: dict[tuple[Index, str, str], dict[str, TargetPromotions]] = {}
         self._by_uid: dict[str, Promotion] = {}
@@ -79,6 +82,7 @@ class Store:
         """Remove an object; returns its last state."""
         self.unreadable_objects.pop(key, None)
         self._listed.pop(key.kind, None)
+        self._derived.pop(key, None)
         removed = self._buckets[key.kind, key.namespace].pop(key.name, None)
         if removed is not None:
             self._changes[type(removed), key.namespace] += 1
@@ -185,6 +189,13 @@ class Store:
         self._reads.note(*entry[1])
         return cast("V", entry[2])
 
+    def derived(self, key: Key, inputs: tuple[object, ...], make: Callable[[], V]) -> V:
+        """The result of ``make`` for an object; called again unless ``inputs`` are the very same as last time."""
+        entry = self._derived.get(key)
+        if entry is None or not are_identical(entry[0], inputs):
+            entry = self._derived[key] = inputs, make()
+        return cast("V", entry[1])
+
     def applications(self, namespace: str) -> set[str]:
         """The applications with a release in the namespace."""
         self._reads.note((_APPLICATIONS, namespace, ""))
@@ -257,11 +268,7 @@ class Store:
     def namespaces_of(self, stack: str) -> tuple[TargetNamespace, ...]:
         """The target namespaces of a stack, by their label."""
         self._reads.note((_NAMESPACES_OF_STACK, "", stack))
-        return tuple(
-            target_namespace
-            for target_namespace in self.namespaces.values()
-            if target_namespace.labels.get(STACK_LABEL) == stack
-        )
+        return tuple(self._of_stack.get(stack, {}).values())
 
     def unreadable(self, kinds: Collection[str], *namespaces: str) -> Mapping[Key, str]:
         """The objects of these kinds and namespaces that do not parse, and why."""
@@ -313,12 +320,16 @@ class Store:
     def put_namespace(self, namespace: TargetNamespace) -> TargetNamespace | None:
         """Add or update a namespace; returns the previous state."""
         previous = self.namespaces.get(namespace.name)
+        if previous is not None:
+            del self._of_stack[previous.labels.get(STACK_LABEL, "")][namespace.name]
         self.namespaces[namespace.name] = namespace
+        self._of_stack[namespace.labels.get(STACK_LABEL, "")][namespace.name] = namespace
         return previous
 
     def remove_namespace(self, name: str) -> None:
         """Remove a namespace."""
-        self.namespaces.pop(name, None)
+        if (removed := self.namespaces.pop(name, None)) is not None:
+            del self._of_stack[removed.labels.get(STACK_LABEL, "")][name]
 
     def sizes(self) -> Mapping[str, int]:
         """The number of objects per kind."""
@@ -326,6 +337,11 @@ class Store:
         for (kind, _), bucket in self._buckets.items():
             sizes[kind] += len(bucket)
         return sizes
+
+
+def are_identical(some: Sequence[object], others: Sequence[object]) -> bool:
+    """Whether both contain the very same objects. Stored objects are replaced when they change."""
+    return len(some) == len(others) and all(map(operator.is_, some, others))
 
 
 def _same(one: AnyObject, other: AnyObject) -> bool:
