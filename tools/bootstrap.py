@@ -44,10 +44,12 @@ def main() -> int:
         with (WORK / "bootstrap.lock").open("w") as lock:
             wait_for_others(lock.fileno())
             environment = Environment(ROOT)
-            did = environment.prepare(RUNTIME_LOCK if arguments.demo else DEVELOPMENT_LOCK)
+            build = GoBuild(ROOT / "tools", WORK, environment)
+            programs = Programs(arguments.into.resolve(), build, ROOT / "tools" / "prebuilt.toml")
+            # Installing Python packages uses only one core.
+            with build.compiling_ahead([] if arguments.venv_only else programs.without_download(names)):
+                did = environment.prepare(RUNTIME_LOCK if arguments.demo else DEVELOPMENT_LOCK)
             if not arguments.venv_only:
-                build = GoBuild(ROOT / "tools", WORK, environment)
-                programs = Programs(arguments.into.resolve(), build, ROOT / "tools" / "prebuilt.toml")
                 did |= programs.prepare(names, os.environ.get("LOCKFLIGHT_PREBUILT", ""))
             if not (arguments.demo or arguments.venv_only or arguments.only):
                 did |= prepare_browser(environment.python)

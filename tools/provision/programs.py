@@ -25,9 +25,7 @@ PACKAGES = {
 """The Go package of each program."""
 
 NOT_FOR_DEMO = ("celcheck", "helm-engine")
-"""Programs that are optional for the demo, because they have to be built. Without the engine, the operator uses
-helm.
-"""
+"""Programs that nobody offers for download and that the demo can do without. It gets the engine if Helm is built."""
 
 
 class Programs:
@@ -51,6 +49,9 @@ class Programs:
         if wanted and prebuilt != "off":
             download(sorted(wanted, key=lambda a: a.url), self._folder / ".downloads", prebuilt, self._take_download)
         if missing := self._missing(names):
+            if "helm" in missing and "helm-engine" not in names:
+                # It takes seconds once Helm is compiled, and the demo saves more than that.
+                missing += self._missing(["helm-engine"])
             unfinished = self._folder / ".unfinished"
             try:
                 self._build.build([PACKAGES[name] for name in missing], unfinished)
@@ -61,6 +62,10 @@ class Programs:
                         self._put(name, program, self._build.recipe(PACKAGES[name]))
                 shutil.rmtree(unfinished, ignore_errors=True)
         return True
+
+    def without_download(self, names: Sequence[str]) -> list[str]:
+        """The Go packages of missing programs that have to be built in any case."""
+        return [PACKAGES[name] for name in self._missing(names) if name not in self._archives]
 
     def _missing(self, names: Sequence[str]) -> list[str]:
         return [name for name in names if not self._is_current(name)]

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 from provision.environment import Environment
 from provision.golang import GoBuild, Progress, numbers, program_name, required_modules, version_flags
-from provision.programs import NOT_FOR_DEMO, PACKAGES
+from provision.programs import PACKAGES
 from provision.steps import ProvisionError, Step, spoken
 
 from tests.documents import ROOT
@@ -21,9 +21,9 @@ def test_every_pinned_program_is_built_and_no_other() -> None:
 
 def test_the_demo_does_not_wait_for_programs_that_it_can_do_without(checkout: Checkout) -> None:
     assert checkout.prepare("--demo").returncode == 0
-    assert {file.name for file in checkout.bin.iterdir() if file.is_file()} == set(PACKAGES) - set(NOT_FOR_DEMO)
+    assert {file.name for file in checkout.bin.iterdir() if file.is_file()} == set(PACKAGES) - {"celcheck"}
     assert checkout.prepare().returncode == 0
-    assert checkout.log()[-1] == "go build ./helm-engine ./celcheck"
+    assert checkout.log()[-1] == "go build ./celcheck"
 
 
 def test_a_program_of_ours_is_built_again_when_its_source_changes(checkout: Checkout) -> None:
