@@ -280,6 +280,8 @@ def _how_to_use(path: str, kubeconfig: Path, names: Sequence[str]) -> str:
 @click.option("--name", default="demo", show_default=True, help="Name of the embedded cluster; see lockflight dev.")
 def demo(*, keep: bool, name: str) -> None:
     """Watch a release on its way to production in a demo, on a real API server."""
+    from concurrent.futures import ThreadPoolExecutor
+
     from lockflight.demo import clusters
     from lockflight.demo.narrator import DemoError, Narrator
     from lockflight.demo.story import tell
@@ -304,15 +306,17 @@ def demo(*, keep: bool, name: str) -> None:
             detached=keep,
             progress=lambda line: console.print(f"  {line}", style="dim", highlight=False, markup=False),
         )
-        with TemporaryDirectory(prefix="lockflight-demo-") as folder:
+        with TemporaryDirectory(prefix="lockflight-demo-") as folder, ThreadPoolExecutor(1) as background:
+            if isinstance(cluster, Cluster):
+                # The cluster of the last act starts while the others are played.
+                other_cluster = background.submit(clusters.start_production, default_state(other_name), detached=keep)
             install(cluster)
             operator = start(cluster, state / "operator", log=Layout(state).log(OPERATOR))
             operator.wait_ready()
             narrator = Narrator(cluster, console)
             tell(narrator, Path(folder))
-            if isinstance(cluster, Cluster):
-                other_cluster = Cluster.up(default_state(other_name), nodes=1, people=DEMO_PEOPLE, detached=keep)
-                clusters.tell(narrator, Path(folder), other_cluster)
+            if other_cluster is not None:
+                clusters.tell(narrator, Path(folder), other_cluster.result())
     except (DemoError, OperatorError, DevClusterError) as problem:
         console.print(f"The demo stopped: {problem}", style="bold red", markup=False)
         if operator is not None:
@@ -326,6 +330,7 @@ def demo(*, keep: bool, name: str) -> None:
     finally:
         if not keep and operator is not None:
             operator.stop()
-        for started in (other_cluster, cluster):
-            if not keep and started is not None:
-                started.down(purge=True)
+        if not keep and cluster is not None:
+            cluster.down(purge=True)
+            with suppress(NotUpError):
+                Cluster.attach(default_state(other_name)).down(purge=True)

@@ -5,6 +5,7 @@ from typing import Any
 
 from lockflight.assets import asset
 from lockflight.demo.narrator import DemoError, Narrator, Steps
+from lockflight.devcluster.access import DEMO_PEOPLE
 from lockflight.devcluster.cluster import Cluster
 from lockflight.devcluster.operator import NAMESPACE
 from lockflight.devcluster.targets import install_target
@@ -35,26 +36,32 @@ VALUES: dict[str, Any] = {
 }
 
 
+def start_production(state: Path, *, detached: bool) -> Cluster:
+    """Start the second cluster, and install the chart that lets the first one deploy to it."""
+    production = Cluster.up(state, nodes=1, people=DEMO_PEOPLE, detached=detached)
+    install_target(production)
+    return production
+
+
 def tell(n: Narrator, work: Path, production: Cluster) -> None:
     """Run this part of the demo. Raises DemoError if something unexpected happens."""
     prod, s = Narrator(production, n.console, CLUSTER), Steps(n, STACK, work)
-    _connect(n, prod, production)
+    _connect(n, prod)
     _deploy(s, prod)
     _by_hand(n, prod)
 
 
-def _connect(n: Narrator, prod: Narrator, production: Cluster) -> None:
+def _connect(n: Narrator, prod: Narrator) -> None:
     n.chapter(
         "Fourth act: production is a cluster of its own",
         "Its chart installs the rights of the operator and the policies that guard production there, too.",
     )
-    install_target(production)
     command, file = ["lockflight", "clusters", "init", CLUSTER], f"{CLUSTER}.yaml"
     credentials = prod.run("admin", command, comment=f"{' '.join(command)} > {file}", quiet=True)
-    n.run("admin", ["kubectl", "apply", "-f", "-"], comment=f"kubectl apply -f {file}", stdin=credentials)
     options = ["-n", NAMESPACE, "--reuse-values", "--set", f"clusters.secretNames={{{CLUSTER}-kubeconfig}}"]
     chart = str(asset("charts/lockflight"))
     n.run("admin", ["helm", "upgrade", "lockflight", chart, *options], quiet=True)
+    n.run("admin", ["kubectl", "apply", "-f", "-"], comment=f"kubectl apply -f {file}", stdin=credentials)
     n.until("the cluster to be connected", lambda: _is_guarded(n))
     n.run("admin", ["lockflight", "clusters"])
 

@@ -76,7 +76,7 @@ class Narrator:
         option = f" --set cluster={values['cluster']}" if "cluster" in values else ""
         self.run(
             "admin",
-            [*command, "-n", "lockflight-system", "-f", "-"],
+            [*command, "--disable-openapi-validation", "-n", "lockflight-system", "-f", "-"],
             comment=f"lockflight stack init {stack} --values > {stack}.yaml; helm upgrade --install {stack} "
             f"charts/lockflight-stack -n lockflight-system -f {stack}.yaml{option}",
             stdin=yaml.safe_dump(dict(values)),

@@ -184,7 +184,10 @@ def _wait_served(cluster: ClusterLike, seconds: float = 60) -> None:
     deadline = monotonic() + seconds
     while True:
         try:
-            cluster.kubectl("create", "-n", NAMESPACE, "--dry-run=server", "-f", "-", stdin=json.dumps(probe))
+            # To validate a List, kubectl would download the schema of every kind in the cluster.
+            cluster.kubectl(
+                "create", "-n", NAMESPACE, "--dry-run=server", "--validate=false", "-f", "-", stdin=json.dumps(probe)
+            )
         except DevClusterError as problem:
             if monotonic() > deadline:
                 msg = f"the API server does not take our objects: {problem}"
@@ -246,7 +249,7 @@ def start(
         **(extra_env or {}),
     }
     if shutil.which("helm-engine", path=cluster.env["PATH"]) is None:
-        # `make demo` does not build it.
+        # `make demo` does not build it if Helm can be downloaded.
         environment["LOCKFLIGHT_HELM_ENGINE"] = "program"
     run = list(command or [*container.get("command", []), *container.get("args", [])])
     if run and Path(run[0]).name.startswith("python"):

@@ -110,8 +110,8 @@ def etcd(layout: Layout, ports: dict[str, int], ids: Identities) -> Program:
             "--unsafe-no-fsync",
             "--quota-backend-bytes=1073741824",
             # A short election timeout makes a single member start faster.
-            "--heartbeat-interval=20",
-            "--election-timeout=200",
+            "--heartbeat-interval=100",
+            "--election-timeout=500",
             "--log-level=warn",
             "--log-outputs=stderr",
         ),

@@ -201,6 +201,7 @@ class Supervisor:
             "TMPDIR": str(private_folder(self.layout.data("tmp"))),
             # Collect garbage less often: processor time is scarcer than memory.
             "GOGC": "400",
+            "GOMAXPROCS": os.environ.get("GOMAXPROCS", ""),
             **program.env,
         }
         argv: list[str | Path] = [program.executable or self.record.tools / program.name, *program.args]

@@ -25,6 +25,7 @@ def install_target(cluster: Cluster, values: Mapping[str, Any] | None = None) ->
         "--namespace",
         NAMESPACE,
         "--create-namespace",
+        "--disable-openapi-validation",
         "--set",
         "guard.platforms={KWOK}",
         "--values",
