@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Annotated, Any, Final, Literal, NamedTuple, Self
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field, PlainSerializer
@@ -127,6 +127,7 @@ def fixed(field: str, message: str) -> Cel:
     return Cel(is_unchanged, message, field)
 
 
+@lru_cache(maxsize=1024)
 def parse_duration(text: str) -> timedelta:
     """Elapsed time from text such as ``90s``, ``24h`` or ``2w3d``. Raises ValueError with the allowed form."""
     if not re.fullmatch(_DURATION, text):
@@ -168,7 +169,7 @@ _LATEST: Final = datetime(2999, 12, 31, 23, 59, 59, tzinfo=UTC)
 
 def _timestamp(value: datetime) -> str:
     # 1000-01-01T00:00:00+14:00 is valid, but in UTC, it is in the year 999.
-    return min(max(value, _EARLIEST), _LATEST).astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return min(max(value, _EARLIEST), _LATEST).astimezone(UTC).isoformat()[:19] + "Z"
 
 
 Time = Annotated[
