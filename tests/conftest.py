@@ -25,8 +25,14 @@ from tests import exploring
 # Tests start Python programs all the time: without bytecode each of them would compile everything again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
-# They start helm and kubectl even more often, and these end before collecting garbage pays.
-os.environ |= {"GOGC": "off", "GOMEMLIMIT": "1GiB"}
+# They start helm and kubectl even more often, and these end before frequent garbage collection pays.
+os.environ |= {"GOGC": "400"}
+if int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "0")) > (os.cpu_count() or 1):
+    # All cores are busy anyway. Programs get more done if they do not interrupt each other, or themselves.
+    os.environ["GOMAXPROCS"] = "1"
+    with suppress(AttributeError, OSError):
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+gc.set_threshold(20_000)
 
 exploring.by_default()
 
@@ -126,10 +132,10 @@ def _turn(item: pytest.Item) -> int:
     marker = item.get_closest_marker("cluster")
     if marker is None:
         return 4
-    if _joined_by_workers(item):
-        return 3
     if marker.kwargs.get("own"):
         return 2
+    if _joined_by_workers(item):
+        return 3
     return 0 if item.get_closest_marker("own_cluster") else 1
 
 

@@ -21,7 +21,7 @@ from tests.e2e.operators import CurrentOperator, Operator, start_cluster
 from tests.e2e.stack import EVIDENCE, Stack
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.embedded
+pytestmark = [pytest.mark.embedded, pytest.mark.cluster(own=True)]
 
 EXAMPLE: Final = REPOSITORY / "manifests/examples/regulated-bank"
 ROOT: Final = "lockflight-system"
