@@ -1,6 +1,8 @@
 """The port Archive: the fake, a folder, and a bucket on an S3 server."""
 
 import os
+import subprocess
+import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
@@ -138,3 +140,12 @@ async def test_an_unreadable_archive_is_an_error_and_not_empty(bucket: Bucket, k
 def test_an_endpoint_must_be_the_url_of_a_host(endpoint: str, keys: Path) -> None:
     with pytest.raises(ValueError, match="is not a valid endpoint"):
         S3Archive(endpoint, "r", "b", "", keys)
+
+
+def test_a_folder_can_be_the_archive_without_the_library_for_s3(tmp_path: Path) -> None:
+    script = (
+        "import sys; sys.modules['minio'] = None; from lockflight.adapters.archive import open_archive; "
+        "open_archive(sys.argv[1]); open_archive('s3://audit', credentials=sys.argv[1])"
+    )
+    ended = subprocess.run([sys.executable, "-c", script, tmp_path], capture_output=True, text=True, check=False)
+    assert "ValueError: s3://audit: the library for S3 is not installed" in ended.stderr

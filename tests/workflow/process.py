@@ -83,8 +83,12 @@ class Process:
             self._due[key] = when
 
     def add_everything(self) -> None:
-        """Add everything unfinished, as the operator does every few minutes."""
+        """Add everything unfinished, as the operator does when it starts."""
         self._enqueuer.everything()
+
+    def resync(self) -> None:
+        """Add what the operator adds every few minutes."""
+        self._enqueuer.resync()
 
     def take(self) -> set[Key]:
         """Remove and return everything that is queued."""

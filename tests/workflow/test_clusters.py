@@ -360,3 +360,15 @@ async def test_an_unresponsive_cluster_does_not_delay_requests_about_other_clust
     async with asyncio.timeout(MAX_WAIT):
         assert await read_cluster_rbac(deps) == ()
     lost.cancel()
+
+
+@pytest.mark.parametrize(("missing_for", "found_within"), [(0, 3), (3600, 30)])
+async def test_a_secret_that_comes_late_is_found(fake: FakeWorld, missing_for: int, found_within: int) -> None:
+    await connect(fake)
+    secret = fake.cluster.configs.pop(SECRET)
+    await fake.advance(seconds=10)
+    await fake.advance(seconds=missing_for)
+    assert condition(fake)["reason"] == reasons.KUBECONFIG_MISSING
+    fake.cluster.configs[SECRET] = secret
+    await fake.advance(seconds=found_within)
+    assert condition(fake)["status"] == "True"

@@ -1,5 +1,6 @@
 """Drift detection, and the gates that it closes."""
 
+import asyncio
 import copy
 from collections import Counter
 from collections.abc import Callable, Mapping
@@ -8,10 +9,12 @@ from datetime import timedelta
 from typing import Any
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.policy.access.guard import BreakGlassSession
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.figures import Figures
-from lockflight.workflow.live.compare import compare_targets
+from lockflight.workflow.live.compare import compare_targets, keep_comparing
 from tests.approving import upgrade
+from tests.waiting import until
 from tests.workflow.world import PRODUCTION, UAT, FakeWorld
 
 SIGNED = {"exit": {"signOffs": [{"role": "business", "count": 1}]}}
@@ -290,3 +293,16 @@ async def test_a_deployment_does_not_hide_the_drift_of_other_targets(fake: FakeW
     assert (await drifted(fake, "uat"))["status"] == "True"
     changes = [c for c in fake.process.store.list(ChangeRequest) if c.spec.unauthorized is not None]
     assert [c.metadata.name for c in changes] == [RECORD]
+
+
+async def test_drift_is_found_as_soon_as_break_glass_access_ends(fake: FakeWorld) -> None:
+    await running(fake)
+    await look(fake)
+    comparing = asyncio.create_task(keep_comparing(fake.process.deps))
+    closed = fake.cluster.namespaces[fake.target("integration")]
+    session = BreakGlassSession("jo", "INC-1", fake.clock.now() + timedelta(hours=1))
+    fake.process.store.put_namespace(replace(closed, break_glass=session))
+    fake.helm.mutate = scaled()
+    fake.process.store.put_namespace(closed)
+    await until(lambda: bool(fake.cluster.raw("Environment", fake.stack, "integration")["status"].get("drift")), 20)
+    comparing.cancel()

@@ -4,9 +4,12 @@ import asyncio
 from collections import Counter
 from datetime import timedelta
 
+from lockflight.api import reasons
+from lockflight.handlers.controller import RESYNC_TURNS
 from lockflight.workflow.gather import selftest
+from lockflight.workflow.runtime.keys import Key
 from tests.unit.policy.builders import environment
-from tests.workflow.world import FakeWorld
+from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 STACKS = 30
 TIERS = {"integration": "Integration", "system-test": "SystemTest", "uat": "UAT", "production": "Production"}
@@ -43,3 +46,38 @@ async def _minutes(world: FakeWorld, count: int) -> None:
         for _ in range(20):
             await asyncio.sleep(0)
         await world.process.settle(most=50 * STACKS)
+
+
+async def _resyncs_with(world: FakeWorld, promotion: str) -> int:
+    """How many resyncs of an hour include the promotion."""
+    world.process.take()
+    count = 0
+    for _ in range(RESYNC_TURNS):
+        world.process.resync()
+        count += Key("Promotion", world.stack, promotion) in world.process.take()
+    return count
+
+
+async def test_a_promotion_that_waits_for_evidence_is_checked_hourly_and_starts_when_it_arrives(
+    fake: FakeWorld,
+) -> None:
+    await fake.environment("integration", INTEGRATION)
+    release = await fake.release("1.0.0", evidence=[])
+    promotion = await fake.promote(release, "integration")
+    await fake.settle()
+    assert await fake.gate(promotion, "Evidence") == reasons.EVIDENCE_MISSING
+    assert await _resyncs_with(fake, promotion) == 1
+    for kind in ("static-analysis", "unit-tests"):
+        await fake.attest(release, kind)
+    await fake.settle()
+    assert await fake.phase(promotion) == "Succeeded"
+
+
+async def test_a_promotion_that_waits_for_approvals_is_part_of_every_resync(fake: FakeWorld) -> None:
+    """An approver may have been given the role since, which no watch reports."""
+    await fake.environment("production", PRODUCTION)
+    release = await fake.release("1.0.0")
+    await fake.change("chg-1", release)
+    promotion = await fake.promote(release, "production")
+    await fake.settle()
+    assert await _resyncs_with(fake, promotion) == RESYNC_TURNS

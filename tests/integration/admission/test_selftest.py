@@ -258,3 +258,12 @@ def test_a_refusal_by_rbac_is_no_proof(asked: Any, world: World) -> None:
     forgery = Forgery(policy="any", kind="ConfigMap", namespace=STACK, body={"metadata": {"name": "probe"}})
     with pytest.raises(RefusedError, match="cannot create resource"):
         _refusals(asked, [forgery])
+
+
+def test_a_changed_crd_has_another_version(world: World, asked: Callable[..., str]) -> None:
+    before = asked(lambda admission: admission.crd_version("Promotion"))
+    path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/promotions.lockflight.dev"
+    world.send("admin", "PATCH", path, {"metadata": {"annotations": {"changed-after": before}}}, MERGE_PATCH)
+    for _ in attempts("the API server knows of the change"):
+        if asked(lambda admission: admission.crd_version("Promotion")) != before:
+            return

@@ -2,7 +2,9 @@
 
 import pytest
 
-from .world import API, JSON_PATCH, MERGE_PATCH, STACK, World, digest, entry
+from lockflight.admission.manifest import Match, mutating
+
+from .world import API, JSON_PATCH, MERGE_PATCH, POLICIES, STACK, RefusedError, World, append, attempts, digest, entry
 
 CREATOR, EDITORS = "lockflight.dev/creator", "lockflight.dev/editors"
 GROUPS = "lockflight.dev/creator-groups"
@@ -82,3 +84,25 @@ def test_metadata_in_a_status_patch_is_dropped(world: World) -> None:
     ]
     world.send("alice", "PATCH", change.status, forged, JSON_PATCH)
     assert annotations(world, change.path)[CREATOR] == "jo"
+
+
+def test_an_approval_is_refused_if_a_later_policy_changes_its_stamp(world: World) -> None:
+    change = world.planned()
+    only_this = f"object.metadata.name == '{change.path.rpartition('/')[2]}'"
+    match = Match(["changerequests/status"], ["UPDATE"], condition=only_this)
+    rename = "[JSONPatch{op: 'add', path: '/status/approvals/0/by', value: 'bob'}]"
+    paths = (f"{POLICIES}/mutatingadmissionpolicies", f"{POLICIES}/mutatingadmissionpolicybindings")
+    for path, obj in zip(paths, mutating("the-last-one", "Forges a name.", match, {}, rename), strict=True):
+        world.send("admin", "POST", path, obj)
+
+    def approve_until_it_applies() -> None:
+        for _ in attempts("the other policy is in force"):
+            sent = world.send("alice", "PATCH", f"{change.status}?dryRun=All", append("approvals", entry()), JSON_PATCH)
+            assert sent["status"]["approvals"][0]["by"] == "alice"
+
+    try:
+        with pytest.raises(RefusedError, match="by must be your own user name"):
+            approve_until_it_applies()
+    finally:
+        for path in paths:
+            world.send("admin", "DELETE", f"{path}/lockflight-the-last-one")
