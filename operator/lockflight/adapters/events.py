@@ -14,7 +14,8 @@ from lockflight.api.kinds import AnyObject
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock, Severity
 
-_QUEUED = 1_000
+_QUEUED = 10_000
+"""A promotion causes about four events, and a thousand promotions can be approved at once."""
 _REMEMBERED = 4_096
 _LONGEST_MESSAGE = 1_024
 _COMPONENT = "lockflight"
@@ -69,8 +70,6 @@ class EventPoster:
             if not self._full:
                 _log.warning("events are dropped: the queue is full", reason=reason, object=obj.metadata.name)
             self._full = True
-        else:
-            self._full = False
 
     def _was_just_posted(self, news: tuple[str, str, str], now: datetime) -> bool:
         last_posted = self._told.get(news)
@@ -118,3 +117,4 @@ class EventPoster:
                 _log.warning("event not posted", reason=event["reason"], problem=str(problem))
             finally:
                 self._queue.task_done()
+                self._full = self._full and not self._queue.empty()
