@@ -5,7 +5,7 @@ stack: ""
 # the target namespaces of environments that name it in spec.target, and the deployers' rights there.
 cluster: ""
 
-# Default: one application with the name of the stack.
+# Default: one application with the name of the stack. At most 256, because an Environment's status lists them.
 applications: []
 
 # tier: Local, Integration, SystemTest, UAT, or Production. spec: any other field of an Environment's spec.

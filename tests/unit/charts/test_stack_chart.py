@@ -284,6 +284,7 @@ def test_the_account_that_syncs_from_git_releases_attests_and_deletes() -> None:
             {"deployer": {"extraRules": [{"apiGroups": [""], "resources": ["users"], "verbs": ["impersonate"]}]}},
             "verbs has 'impersonate'",
         ),
+        ({"applications": [f"app-{number}" for number in range(257)]}, "maxItems"),
         ({"surprise": True}, "surprise"),
     ],
 )
