@@ -25,7 +25,7 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
-from lockflight.api.release import Beside
+from lockflight.api.release import Neighbors
 
 
 class Action(StrEnum):
@@ -375,7 +375,7 @@ class PromotionStatus(Schema):
     release_digest: Digest | None = Field(None, description="Digest of the release at deployment.")
     deployed_at: Time | None = Field(None, description="When Helm had deployed all components.")
     verified_at: Time | None = Field(None, description="When all verifications had passed.")
-    beside: Annotated[tuple[Beside, ...], Field(max_length=64)] = Field(
+    beside: Neighbors = Field(
         (),
         description="Other applications that were running and verified in the environment when this release was "
         "verified.",

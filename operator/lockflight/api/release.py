@@ -1,9 +1,10 @@
 """Release: an immutable, versioned set of Helm charts by digest, with configuration and evidence."""
 
 from enum import StrEnum
-from typing import Annotated, Literal
+from functools import lru_cache
+from typing import Annotated, Any, Literal
 
-from pydantic import ConfigDict, Field
+from pydantic import BeforeValidator, ConfigDict, Field
 
 from lockflight.api.changerequest import Strategy
 from lockflight.api.common import (
@@ -408,6 +409,23 @@ class Beside(Schema):
     digest: Digest = Field(description="Digest of that release.")
 
 
+@lru_cache(maxsize=16_384)
+def _parse_neighbor(**fields: Any) -> Beside:
+    return Beside.model_validate(fields)
+
+
+def _share_neighbors(rows: Any) -> Any:
+    """Keep equal entries in memory once. In a stack with many applications, they are most of each promotion."""
+    try:
+        return [_parse_neighbor(**row) for row in rows] if isinstance(rows, list) else rows
+    except (TypeError, ValueError):
+        # The regular validation says what is wrong.
+        return rows
+
+
+Neighbors = Annotated[tuple[Beside, ...], Field(max_length=64), BeforeValidator(_share_neighbors)]
+
+
 class Passage(Schema):
     """Proof that this release passed an environment. Remains when Promotions are pruned."""
 
@@ -430,7 +448,7 @@ class Passage(Schema):
     )
     promotion_uid: Uid = Field("", alias="promotionUID", description="UID of the Promotion that deployed it.")
     images: Annotated[tuple[Image, ...], Field(max_length=256)] = Field((), description="Images that were running.")
-    beside: Annotated[tuple[Beside, ...], Field(max_length=64)] = Field(
+    beside: Neighbors = Field(
         (), description="Other applications that were running and verified at the same time, latest last."
     )
 

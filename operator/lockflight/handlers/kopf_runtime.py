@@ -124,7 +124,8 @@ def kopf_settings() -> kopf.OperatorSettings:
     settings.scanning.disabled = True
     settings.watching.server_timeout = _SERVER_TIMEOUT
     settings.watching.client_timeout = _CLIENT_TIMEOUT
-    settings.watching.chunk_size = 500
+    # Each listed object stays in memory until its worker ends, so large pages take hundreds of MiB.
+    settings.watching.chunk_size = 200
     settings.networking.connect_timeout = 10
     settings.networking.request_timeout = 30
     # After repeated 429 or 5xx responses, an object is paused for at most 30 s instead of ten minutes.
@@ -132,7 +133,7 @@ def kopf_settings() -> kopf.OperatorSettings:
     settings.networking.error_backoffs = (1, 1, 2, 3, 5, 8, 13, 21, 30)
     settings.networking.enforce_retry_after = True
     # Workers for idle objects end immediately, because events of one object are rarely close together.
-    settings.queueing.idle_timeout = 1.0
+    settings.queueing.idle_timeout = 0.1
     # The process handles its own shutdown, so Kopf should not kill the thread.
     settings.process.ultimate_exiting_timeout = None
     return settings

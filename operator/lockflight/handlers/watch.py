@@ -1,5 +1,6 @@
 """Receives the objects of the API server, by watches and by regular comparisons, and puts them into the store."""
 
+import asyncio
 import gc
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -182,11 +183,21 @@ class Resync:
     async def fill(self) -> None:
         """Return once all kinds are listed. Repeats until the API server answers and knows all kinds."""
         started = self._clock.now()
-        for kind in WATCHED:
-            while not await self._filled(kind):
-                await self._clock.sleep(_RETRY)
-        # The listed objects stay in memory, so garbage collection does not need to visit them.
-        gc.freeze()
+        missing = list(WATCHED)
+        while True:
+            # Garbage collection of the growing store would take two thirds of the time.
+            gc.disable()
+            try:
+                # All at once, so that the API server prepares one page while another is parsed.
+                listed = await asyncio.gather(*map(self._filled, missing))
+                missing = [kind for kind, is_listed in zip(missing, listed, strict=True) if not is_listed]
+                if not missing:
+                    # The listed objects stay in memory, so garbage collection does not need to visit them.
+                    gc.freeze()
+                    break
+            finally:
+                gc.enable()
+            await self._clock.sleep(_RETRY)
         seconds = (self._clock.now() - started).total_seconds()
         log.info("all kinds are listed", seconds=round(seconds, 3))
 
@@ -214,16 +225,12 @@ class Resync:
                 self.mark_current(kind.kind)
 
     async def _filled(self, kind: Watched) -> bool:
-        # Garbage collection of the growing store would take two thirds of the time.
-        gc.disable()
         try:
             async for raw in self._listing.objects(kind):
                 self._intake.on_update(kind.kind, raw)
         except PortError as problem:
             log.warning("could not list; trying again", kind=kind.kind, problem=str(problem))
             return False
-        finally:
-            gc.enable()
         self.mark_current(kind.kind)
         return True
 

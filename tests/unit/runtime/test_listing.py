@@ -62,7 +62,7 @@ async def test_every_kind_is_listed_once(scene: Scene) -> None:
 
 async def test_listing_waits_for_the_api_server(scene: Scene) -> None:
     scene.api.there = {"FreezeWindow": [freeze()]}
-    scene.api.refuse(times=3)
+    scene.api.refuse(times=3 * len(WATCHED))
     task = asyncio.create_task(scene.lists.fill())
     for _ in range(3):
         await settle()
