@@ -51,11 +51,11 @@ DEBOUNCE_PER_TARGET = timedelta(milliseconds=40)
 DEBOUNCE_START = timedelta(seconds=2)
 """The same after a promotion has started. If it ends earlier, everything is updated once instead of twice."""
 RESYNC_TURNS = 12
-"""Objects that wait for an event are part of one in so many resyncs: by default, once an hour."""
+"""Promotions that wait for a watch event are added by every 12th resync: by default, once an hour."""
 
 _OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 _WAITING = (None, Phase.WAITING, Phase.ON_HOLD)
-_ENDED_BY_EVENTS = (
+_WATCHED_REASONS = (
     reasons.EVIDENCE_MISSING,
     reasons.CHANGE_MISSING,
     reasons.RELEASE_HELD,
@@ -123,7 +123,7 @@ class Enqueuer:
     def resync(self) -> None:
         """Add unfinished objects again, because rights, ConfigMaps, and Secrets change without a watch event.
 
-        Objects that none of this can move on take turns.
+        Promotions that wait for something else are added less often, because each costs several requests.
         """
         self._resyncs += 1
         self._add_with_namespaces(
@@ -175,14 +175,12 @@ def _finished(obj: AnyObject) -> bool:
 
 
 def _waits_for_event(obj: AnyObject) -> bool:
-    """Whether the object stays as it is until a watch reports something, or until a time that is in the queue."""
-    match obj:
-        case Promotion() if obj.status.phase in _WAITING:
-            return any(gate.reason in _ENDED_BY_EVENTS for gate in obj.status.gates)
-        case Release():
-            return obj.status.digest is not None and not obj.status.in_use
-        case _:
-            return False
+    """Whether it is a promotion that cannot start until a watch reports something, or until a time in the queue."""
+    if not isinstance(obj, Promotion) or obj.status.phase not in _WAITING:
+        return False
+    found = {gate.reason for gate in obj.status.gates}
+    # An emergency may skip evidence as soon as its approvals count, and that depends on rights.
+    return not found.isdisjoint(_WATCHED_REASONS) and reasons.APPROVALS_MISSING not in found
 
 
 def _spec_changed(old: AnyObject | None, new: AnyObject | None) -> bool:

@@ -277,7 +277,7 @@ def updated_passages(
     now: datetime,
     needs: Mapping[str, Sequence[RoleCount]] | None = None,
 ) -> tuple[Passage, ...]:
-    """The release's proofs, updated from ``promotions``, which must be those of the whole application.
+    """The release's proofs, updated from ``promotions``, which ``ApplicationHistory`` selects for it.
 
     Proofs from a deleted environment or release of the same name are dropped. ``needs`` are the sign-offs that each
     environment requires now.

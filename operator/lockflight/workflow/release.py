@@ -195,7 +195,7 @@ def _relevant_promotions(deps: Deps, release: Release) -> tuple[Promotion, ...]:
     """Its own promotions, and those of other releases that can replace this one, or restore it when they fail."""
     history = _history(deps, release)
     if history.is_deploying or any(row.running_since is not None for row in release.status.environments):
-        # Track this read only here: there may be thousands of old releases.
+        # This read only subscribes to changes. Old releases do not, because there may be thousands.
         deps.store.promotions_of(release.metadata.namespace, release.spec.application)
     return history.promotions_for(release)
 
@@ -270,7 +270,7 @@ async def _create_automatic_promotions(
     stack = release.metadata.namespace
     environments = tuple(deps.store.list(Environment, stack))
     uids = {e.metadata.name: e.metadata.uid for e in environments}
-    # Other objects can only make an automatic promotion unnecessary, so their changes need not trigger this.
+    # If the promotion of a higher version fails, the next resync notices that this release may go instead.
     history = _history(deps, release)
     promotions = tuple(
         automatic_promotions(
@@ -316,7 +316,7 @@ async def draft_changes(deps: Deps, release: Release) -> datetime | None:
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
     if not any(g.spec.change_control and g.spec.change_control.draft for g in effective_environments.values()):
         return None
-    # Other objects can only make a draft unnecessary, so their changes need not trigger this.
+    # Other objects rarely make a draft necessary, and the next resync notices it.
     history = _history(deps, release)
     with deps.store.without_tracking():
         changes = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)

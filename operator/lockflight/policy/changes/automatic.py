@@ -43,7 +43,7 @@ def automatic_promotions(
     A release is promoted automatically once per environment, and again after failures as often as ``autoRetries`` says,
     but never while a hold applies or after a higher version. The promotion still has to pass every gate.
 
-    ``promotions`` and ``releases`` are those of the application.
+    ``promotions`` and ``releases`` are those that ``ApplicationHistory`` selects.
     """
     if (
         release.status.digest is None
@@ -155,7 +155,7 @@ def environments_to_draft_for(
     """Yield the environments that this release may enter next and that need a draft.
 
     No second change is drafted after one was rejected, canceled, or expired. ``promotions`` and ``releases`` are those
-    of the application, ``changes`` those of the stack.
+    that ``ApplicationHistory`` selects, ``changes`` those of the stack.
     """
     if release.status.digest is None or release.spec.hold is not None or release.metadata.deletion_timestamp:
         return
