@@ -52,6 +52,9 @@ def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> 
         )
         for number, count in enumerate(chosen.at_once):
             rows += _pairs(f"the same, {count} at once", [at_once(w, applications[:count], f"2.{number}.0")])
+            if number == 0:
+                # Those were first installations, which replace no pods.
+                rows += _pairs(f"the same {count} again: upgrades", [at_once(w, applications[:count], "2.0.1")])
     elif "start" in chosen.only:
         # Something has to be finished before it can be copied.
         promote(w, applications[:1], "1.0.0")
