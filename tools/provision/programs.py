@@ -25,7 +25,7 @@ PACKAGES = {
 """The Go package of each program."""
 
 NOT_FOR_DEMO = ("celcheck", "helm-engine")
-"""Programs that nobody offers for download and that the demo can do without. It gets the engine if Helm is built."""
+"""Programs that nobody offers for download and that the demo can do without."""
 
 
 class Programs:
@@ -50,7 +50,7 @@ class Programs:
             download(sorted(wanted, key=lambda a: a.url), self._folder / ".downloads", prebuilt, self._take_download)
         if missing := self._missing(names):
             if "helm" in missing and "helm-engine" not in names:
-                # It takes seconds once Helm is compiled, and the demo saves more than that.
+                # Once Helm is compiled, the engine builds in seconds, and it makes the demo faster.
                 missing += self._missing(["helm-engine"])
             unfinished = self._folder / ".unfinished"
             try:

@@ -199,8 +199,8 @@ class Supervisor:
             "PATH": os.environ.get("PATH", os.defpath),
             "HOME": str(self.layout.root),
             "TMPDIR": str(private_folder(self.layout.data("tmp"))),
-            # Collect garbage less often: processor time is scarcer than memory.
-            "GOGC": "400",
+            # Collect garbage half as often: processor time is scarcer than memory.
+            "GOGC": "200",
             "GOMAXPROCS": os.environ.get("GOMAXPROCS", ""),
             **program.env,
         }
