@@ -62,6 +62,11 @@ class FairSlots:
         self._free = size
         self._waiting: FairQueue[asyncio.Future[None]] = FairQueue()
 
+    @property
+    def waiting(self) -> int:
+        """How many wait for a slot."""
+        return len(self._waiting)
+
     @asynccontextmanager
     async def taken(self, group: Hashable) -> AsyncIterator[None]:
         """Wait for a slot and hold it until the end of the context."""

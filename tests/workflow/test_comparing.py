@@ -255,3 +255,42 @@ async def test_the_record_names_who_used_emergency_access(fake: FakeWorld) -> No
     await fake.settle()
     (row,) = (await fake.status("ChangeRequest", RECORD))["findings"]
     assert row["changedBy"] == "eve"
+
+
+async def _compared_after(world: FakeWorld, minutes: int) -> None:
+    """Let the regular comparison run."""
+    loop = asyncio.create_task(keep_comparing(world.process.deps))
+    for minute in range(minutes + 1):
+        world.clock.advance(timedelta(minutes=1 if minute else 0))
+        for _ in range(200):
+            await asyncio.sleep(0)
+    loop.cancel()
+
+
+async def test_queued_deployments_delay_the_comparison_by_one_minute_at_most(fake: FakeWorld) -> None:
+    await _running(fake)
+    await compare_targets(fake.process.deps)
+
+    async def deploy_forever(uid: str) -> None:
+        async with fake.process.deps.deployment_slots.slot(uid, "other"):
+            await asyncio.Event().wait()
+
+    deployments = [asyncio.create_task(deploy_forever(str(number))) for number in range(20)]
+    fake.helm.mutate = _swap
+    await _compared_after(fake, minutes=1)
+    assert (await _as_applied(fake))["status"] == "True"
+    await _compared_after(fake, minutes=2)
+    assert (await _as_applied(fake))["status"] == "False"
+    for each in deployments:
+        each.cancel()
+
+
+async def test_the_objects_of_replaced_deployments_do_not_stay_in_memory(fake: FakeWorld) -> None:
+    await _running(fake)
+    await compare_targets(fake.process.deps)
+    (first,) = fake.process.deps.applied_objects
+    await fake.promote(await fake.release("9.0.0"), "uat")
+    await fake.settle()
+    await fake.advance(seconds=10)
+    await _compared_after(fake, minutes=1)
+    assert first not in fake.process.deps.applied_objects

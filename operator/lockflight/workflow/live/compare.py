@@ -12,7 +12,6 @@ from typing import Any, Final
 import structlog
 
 from lockflight.api import reasons
-from lockflight.api.address import cluster_of
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Condition, Tier, condition, find, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
@@ -115,36 +114,51 @@ def describe_differences(differences: Sequence[Difference]) -> str:
 
 
 async def keep_comparing(deps: Deps) -> None:
-    """Compare each environment every minute, forever: one at a time, and new ones first."""
+    """Compare each environment every minute, forever, one at a time. Each round begins with the new ones.
+
+    While many promotions wait for a deployment slot, it is every two minutes. Gate Drift makes its own comparison.
+    """
     this_round: list[Key] = []
     remaining: list[Key] = []
     pause = COMPARE_INTERVAL / max(1, len(_environments_to_compare(deps)))
     while True:
         await deps.sleep_unless(deps.comparison_requested, pause)
+        if deps.deployment_slots.crowded:
+            await deps.sleep_unless(deps.comparison_requested, pause)
         deps.comparison_requested.clear()
-        requested, deps.compare_first = deps.compare_first, set()
+        while deps.compare_first:
+            await _compare_namespace(deps, deps.compare_first.popitem()[1])
         if not remaining:
+            environments = _environments_to_compare(deps)
+            _forget_replaced_deployments(deps, environments)
             position = {key: number for number, key in enumerate(this_round)}
-            remaining = sorted(map(key_of, _environments_to_compare(deps)), key=lambda key: position.get(key, -1))
-            this_round, pause = list(remaining), COMPARE_INTERVAL / max(1, len(remaining))
-        for key in dict.fromkeys((*requested, *remaining[:1])):
-            environment = deps.store.find(key)
-            if isinstance(environment, Environment):
-                await _compare_safely(deps, environment)
-        del remaining[:1]
+            this_round = sorted(map(key_of, environments), key=lambda key: position.get(key, -1))
+            remaining, pause = list(this_round), COMPARE_INTERVAL / max(1, len(this_round))
+        if remaining and isinstance(environment := deps.store.find(remaining.pop(0)), Environment):
+            await _compare_safely(deps, environment)
 
 
 def compare_soon(deps: Deps, namespace: TargetNamespace) -> None:
     """Look for drift in a namespace without waiting for its turn, because somebody had break-glass access."""
-    key = Key("Environment", namespace.labels.get(STACK_LABEL, ""), namespace.labels.get(ENVIRONMENT_LABEL, ""))
-    environment = deps.store.find(key)
-    if not isinstance(environment, Environment):
+    deps.compare_first[namespace.name] = namespace
+    deps.comparison_requested.set()
+
+
+async def _compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
+    """Compare the namespace's environment, and check the namespace for drift even if that is not due."""
+    labels = namespace.labels
+    environment = deps.store.get(Environment, labels.get(STACK_LABEL, ""), labels.get(ENVIRONMENT_LABEL, ""))
+    if environment is None or not environment.status.targets:
         return
     for row in environment.status.targets:
         if row.namespace == namespace.name:
             deps.drift_checks.pop(environment.in_cluster_of(row).target_key(row.application), None)
-            deps.compare_first.add(key)
-            deps.comparison_requested.set()
+    await _compare_safely(deps, environment)
+
+
+def _forget_replaced_deployments(deps: Deps, environments: Sequence[Environment]) -> None:
+    running = {(row.promotion_uid, row.namespace) for each in environments for row in each.status.targets}
+    deps.applied_objects = {key: objects for key, objects in deps.applied_objects.items() if key in running}
 
 
 async def compare_targets(deps: Deps) -> None:
@@ -264,7 +278,7 @@ async def _compare_target(
         # The promotion was pruned, so its revisions are unknown.
         return (), {}
     promotion = promotion_in(environment, promotion)
-    key = f"{promotion.metadata.uid} {cluster_of(row.namespace)}"
+    key = (row.promotion_uid, row.namespace)
     if key not in deps.applied_objects:
         revisions = {c.helm_release: c.revision for c in promotion.status.components if c.revision}
         deps.applied_objects[key] = await _recorded_manifests(deps, row.namespace, revisions)

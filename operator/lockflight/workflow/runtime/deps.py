@@ -10,6 +10,7 @@ from secrets import token_bytes
 from typing import Any, Protocol, TypeVar
 
 from lockflight.api.common import Tier
+from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.rbac import Holding
 from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.policy.changes.unauthorized import Finding
@@ -26,7 +27,6 @@ from lockflight.ports.helm import Helm
 from lockflight.ports.kubernetes import Admission, Hub, Target
 from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNotify, Notify
 from lockflight.workflow.runtime.caches import PlanCache, RenderCache, RevisionCache
-from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.slots import LONG_SECONDS, ChangeWriters, DeploymentSlots
 from lockflight.workflow.runtime.store import Store
 
@@ -181,8 +181,8 @@ class Deps:
     """By cluster, without the hub. Written only by gather/clusters.py."""
     running_promotions: dict[str, RunningPromotion] = field(default_factory=dict)
     """By promotion UID."""
-    applied_objects: dict[str, tuple[Mapping[str, Any], ...]] = field(default_factory=dict)
-    """By promotion UID: the objects that it applied, which are compared every minute. Written by live/compare.py."""
+    applied_objects: dict[tuple[str, str], tuple[Mapping[str, Any], ...]] = field(default_factory=dict)
+    """By promotion UID and namespace: what it applied, which is compared every minute. Written by live/compare.py."""
     unauthorized_findings: dict[tuple[str, str], dict[Finding, str]] = field(default_factory=dict)
     """By environment UID and application: unauthorized changes, and since when. Written by live/drift.py."""
     promotable_inputs: dict[str, int] = field(default_factory=dict)
@@ -195,8 +195,8 @@ class Deps:
     """By environment UID and application: differences from what was applied. Written by live/compare.py."""
     drift_checks: dict[tuple[str, str], DriftCheck] = field(default_factory=dict)
     """By environment UID and application: the last drift check."""
-    compare_first: set[Key] = field(default_factory=set)
-    """Environments to compare out of turn. Written by live/compare.py, which sets ``comparison_requested`` then."""
+    compare_first: dict[str, TargetNamespace] = field(default_factory=dict)
+    """Namespaces to compare out of turn. Written by live/compare.py, which sets ``comparison_requested`` then."""
     comparison_requested: asyncio.Event = field(default_factory=asyncio.Event)
     data_classes: dict[tuple[str, tuple[Ref, ...]], tuple[datetime, Mapping[Ref, str] | PlanProblem]] = field(
         default_factory=dict

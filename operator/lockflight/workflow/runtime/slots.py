@@ -11,6 +11,8 @@ from lockflight.workflow.runtime.keys import Key
 
 LONG_SECONDS: Final = 1.0
 """What takes longer does not occupy a worker of the queue."""
+_MANY: Final = 8
+"""If so many promotions wait for a slot in one cluster, the next one will not get one within a second."""
 
 
 class DeploymentSlots:
@@ -25,18 +27,24 @@ class DeploymentSlots:
         self._places: defaultdict[str, FairSlots] = defaultdict(lambda: FairSlots(size))
         self._held: dict[str, str] = {}
 
+    @property
+    def crowded(self) -> bool:
+        """Whether many promotions wait for a slot."""
+        return any(slots.waiting >= _MANY for slots in self._places.values())
+
     @asynccontextmanager
     async def slot(
         self, uid: str, stack: str, cluster: str = "", *, queued: Callable[[], Awaitable[None]] | None = None
     ) -> AsyncIterator[None]:
         """Wait for a slot and hold it until the end of the block or until ``give_back``.
 
-        ``queued`` is called once if none is free within a second.
+        ``queued`` is called once if none is free within a second, or right away if many others are waiting.
         """
         slots = self._places[cluster]
+        patience = 0 if slots.waiting >= _MANY else LONG_SECONDS
         waiting_turn = asyncio.ensure_future(slots.take(stack))
         try:
-            if queued is not None and not (await asyncio.wait({waiting_turn}, timeout=LONG_SECONDS))[0]:
+            if queued is not None and not (await asyncio.wait({waiting_turn}, timeout=patience))[0]:
                 await queued()
             await waiting_turn
         except BaseException:
