@@ -355,8 +355,15 @@ class Stack:
     def helm(self, *arguments: str, stdin: str | None = None) -> str:
         """Run helm as admin. Returns its output."""
         environment = {**self.cluster.env, "KUBECONFIG": str(self.cluster.kubeconfig("admin"))}
+        # Linux shares the processors between sessions. In this one, many helm processes would starve the tests' proxy.
         result = subprocess.run(
-            ["helm", *arguments], env=environment, input=stdin, capture_output=True, text=True, check=False
+            ["helm", *arguments],
+            env=environment,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            check=False,
+            start_new_session=True,
         )
         if result.returncode:
             msg = f"helm {' '.join(arguments)}: {result.stderr}"
