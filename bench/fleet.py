@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic, sleep
@@ -76,15 +75,25 @@ def _end_of_freeze(fleet: _Fleet, version: str) -> list[Row]:
     wait_until_quiet(fleet.cluster.audit_log)
     log, path = AuditLog(fleet.cluster.audit_log), f"/apis/{_API}/namespaces/{_ROOT}/freezewindows/{freeze}"
     admin.send("PATCH", path, {"spec": {"lift": {"reason": "over"}}}, "application/merge-patch+json")
-    for stack in fleet.stacks:
-        until(lambda stack=stack: _phase(fleet, stack, version) != "OnHold", "the end of the freeze", 600)
-    shown = (datetime.now(UTC) - log.began).total_seconds()
     _wait_for_phase(fleet, version, "Succeeded")
+    shown = _seconds_until_resumed(fleet, version, log)
     deployed = log.seconds_until_deployed([f"{stack}-app" for stack in fleet.stacks])
     return [
         _row(f"end of a freeze: {len(fleet.stacks)} promotions show it", f"{shown:.1f} s", "5 s"),
         _row("end of a freeze: the last Helm revision", f"{deployed:.1f} s", "60 s"),
     ]
+
+
+def _seconds_until_resumed(fleet: _Fleet, version: str, log: AuditLog) -> float:
+    """Until the last promotion had left phase OnHold. Polling 200 of them on a busy machine would take seconds."""
+    updates = [request for request in log.of_operator() if request.resource == "promotions/status" and request.writes]
+    times = []
+    for stack in fleet.stacks:
+        phases = [entry["phase"] for entry in _status(fleet, stack, version)["history"]]
+        # Each later phase took at least one status update.
+        later_phases = phases[::-1].index("OnHold")
+        times.append([update.answered for update in updates if update.namespace == stack][-later_phases])
+    return (max(times) - log.began).total_seconds()
 
 
 def _idle(fleet: _Fleet, operator: OperatorProcess, seconds: int) -> list[Row]:
@@ -106,14 +115,16 @@ def _row(what: str, found: str, goal: str) -> Row:
     return what, found, "", "", goal
 
 
-def _phase(fleet: _Fleet, stack: str, version: str) -> str:
+def _status(fleet: _Fleet, stack: str, version: str) -> dict[str, Any]:
     promotion = connected(fleet.cluster.kubeconfig("admin")).get("promotions", f"{stack}-{version}-integration", stack)
-    return promotion.get("status", {}).get("phase", "")
+    return promotion.get("status", {})
 
 
 def _wait_for_phase(fleet: _Fleet, version: str, phase: str) -> None:
     for stack in reversed(fleet.stacks):
-        until(lambda stack=stack: _phase(fleet, stack, version) == phase, f"phase {phase} in {stack}", 600)
+        until(
+            lambda stack=stack: _status(fleet, stack, version).get("phase") == phase, f"phase {phase} in {stack}", 600
+        )
 
 
 @contextmanager
