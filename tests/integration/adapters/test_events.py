@@ -29,7 +29,7 @@ def posted(cluster: ClusterLike, namespace: str) -> list[dict[str, Any]]:
 async def test_an_event_names_the_object_and_reason(cluster: ClusterLike, client: KubeClient) -> None:
     namespace = new_namespace(cluster, deploys=False)
     async with EventPoster(client, FakeClock(), "operator-1") as events:
-        events.emit(freeze(namespace), Severity.WARNING, "Active", "nothing moves" + "!" * 11_000)
+        events.emit(freeze(namespace), Severity.WARNING, "Active", "nothing moves" + "!" * 2_000)
     (event,) = posted(cluster, namespace)
     assert event["involvedObject"]["kind"] == "FreezeWindow"
     assert (event["type"], event["reason"], event["reportingInstance"]) == ("Warning", "Active", "operator-1")
@@ -53,7 +53,7 @@ async def test_a_failed_event_is_dropped(cluster: ClusterLike, client: KubeClien
         async with EventPoster(client, FakeClock(), "operator-1", drain_seconds=1) as events:
             events.emit(freeze("no-such-namespace"), Severity.NORMAL, "Active", "nothing moves")
             events.emit(freeze(namespace), Severity.NORMAL, "Active", "nothing moves here")
-            for number in range(2_000):
+            for number in range(11_000):
                 events.emit(freeze("no-such-namespace"), Severity.NORMAL, "Active", f"news {number}")
     assert len(posted(cluster, namespace)) == 1
     told = [log["event"] for log in logs]
