@@ -4,6 +4,8 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from tests.waiting import eventually
+
 from .world import MERGE_PATCH, RefusedError, World, attempts
 
 Act = Callable[[World, str], object]
@@ -140,14 +142,37 @@ def annotate(world: World, who: str, annotations: dict[str, Any], *, dry: bool =
     world.send(who, "PATCH", path, {"metadata": {"annotations": annotations}}, MERGE_PATCH)
 
 
-def open_glass(world: World, who: str = "incident", **ahead: float) -> None:
-    """Open break-glass access to the target."""
-    annotate(world, who, {UNTIL: instant(**(ahead or {"minutes": 5})), REASON: "INC-1"})
+def open_glass(world: World) -> None:
+    """Open break-glass access to the target, and wait until it has an effect."""
+    annotate(world, "incident", {UNTIL: instant(minutes=5), REASON: "INC-1"})
+    eventually(lambda: _is_open(world), "break-glass access to begin")
 
 
 def close_glass(world: World) -> None:
-    """End break-glass access."""
+    """End break-glass access, and wait until it has no effect any more."""
     annotate(world, "incident", {UNTIL: None, REASON: None})
+    eventually(lambda: not _is_open(world), "break-glass access to end")
+
+
+def let_glass_expire(world: World) -> None:
+    """Open break-glass access for a moment. Return when it has worked, and then expired without being closed."""
+    for _ in attempts("break-glass access begins before it expires"):
+        until = instant(seconds=3)
+        annotate(world, "incident", {UNTIL: until, REASON: "INC-1"})
+        while instant() < until:
+            if _is_open(world):
+                eventually(lambda: not _is_open(world), "break-glass access to expire")
+                return
+        close_glass(world)
+
+
+def _is_open(world: World) -> bool:
+    """Whether the policies see break-glass access. They read Namespaces from a cache, which can lag behind."""
+    try:
+        created = world.send("glass", "POST", _in(world.target, "configmaps") + DRY, configmap("probe"))
+    except RefusedError:
+        return False
+    return OPENED_BY in created["metadata"].get("annotations", {})
 
 
 def _through_glass(act: Act) -> Act:
@@ -317,13 +342,8 @@ def _undated(world: World, who: str) -> None:
     """An update that empties managedFields after break-glass access has expired but was not closed."""
     path, user = _in(world.target, "configmaps"), f"lockflight:deployer:{world.target}"
     world.send("admin", "POST", path, configmap("undated"), as_user=user, again=True)
-    open_glass(world, seconds=2)
     try:
-        for _ in attempts("the time is over"):
-            try:
-                world.send("glass", "POST", path + DRY, configmap())
-            except RefusedError:
-                break
+        let_glass_expire(world)
         body = {"metadata": {"managedFields": [{}]}, "data": {"a": "evil"}}
         world.send(who, "PATCH", f"{path}/undated{DRY}", body, MERGE_PATCH)
     finally:

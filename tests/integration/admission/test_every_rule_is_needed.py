@@ -98,7 +98,7 @@ def without(cluster: ClusterLike, world: World) -> Iterator[Mapping[tuple[str, s
     ]
     changed = [obj for rule, name in NAMESPACE.items() for obj in _without(*rule, name)]
     rights = list(_everywhere(template(cluster, "lockflight-stack", values=VALUES)))
-    ours = yaml.safe_dump_all([*spaces, *changed, *rights])
+    ours = yaml.dump_all([*spaces, *changed, *rights], Dumper=yaml.CSafeDumper)
     bindings = [_elsewhere(policy) for policy in {policy for policy, _ in RULES}]
     apply(cluster, ours)
     apply(cluster, yaml.safe_dump_all(bindings))

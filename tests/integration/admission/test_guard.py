@@ -23,6 +23,7 @@ from .attacks_guard import (
     close_glass,
     configmap,
     instant,
+    let_glass_expire,
     open_glass,
     token_secret,
 )
@@ -150,22 +151,22 @@ def test_controllers_of_kubernetes_can_write(cluster: ClusterLike, world: World,
     for _ in attempts("the evicted pod, and what the Deployment owned, are gone"):
         if not got(world, f"/api/v1/namespaces/{work}/pods?labelSelector=app%3Dweb")["items"]:
             break
+    with pytest.raises(RefusedError, match="is guarded"):
+        world.send("ops", "POST", f"/api/v1/namespaces/{work}/configmaps", configmap())
     cluster.kubectl("delete", "namespace", work, "--timeout=170s", timeout=180)
-    assert refused_controllers(cluster, work) == []
+    assert refused_by_guard(cluster, work) == ["ops create configmaps"]
 
 
-def refused_controllers(cluster: ClusterLike, namespace: str) -> list[str]:
-    """Requests of programs that a guard refused, according to the audit log."""
+def refused_by_guard(cluster: ClusterLike, namespace: str) -> list[str]:
+    """The requests that the guard refused in a namespace, according to the audit log."""
     assert cluster.audit_log is not None
-    found = []
-    for line in cluster.audit_log.read_text().splitlines():
-        if "lockflight-guard" not in line or f"in namespace {namespace}" not in line:
-            continue
-        event = json.loads(line)
-        user = event["user"]["username"]
-        if user.startswith("system:") or user == "kwok":
-            found.append(f"{user} {event['verb']} {event['requestURI']}")
-    return found
+    lines = cluster.audit_log.read_text().splitlines()
+    events = [json.loads(line) for line in lines if "ValidatingAdmissionPolicy 'lockflight-guard'" in line]
+    return [
+        f"{event['user']['username']} {event['verb']} {event['objectRef']['resource']}"
+        for event in events
+        if event["objectRef"].get("namespace") == namespace
+    ]
 
 
 @pytest.mark.parametrize("act", [SCALE, RESTART_IT, DELETE_POD], ids=["scale", "restart", "delete a pod"])
@@ -254,20 +255,9 @@ def test_break_glass_access_allows_writing_and_marks_objects(world: World) -> No
     assert STAMP not in got(world, f"/api/v1/namespaces/{TARGET}")["metadata"]["annotations"]
 
 
-def _may_create(world: World) -> bool:
-    try:
-        world.send("glass", "POST", CONFIGMAPS + DRY, configmap())
-    except RefusedError:
-        return False
-    return True
-
-
 def test_break_glass_access_ends_by_the_servers_clock(world: World) -> None:
-    open_glass(world, seconds=3)
     try:
-        for _ in attempts("nothing more is written"):
-            if not _may_create(world):
-                break
+        let_glass_expire(world)
         with pytest.raises(RefusedError, match="is guarded"):
             world.send("glass", "PATCH", f"{CONFIGMAPS}/kube-root-ca.crt{DRY}", {"data": {"x": "y"}}, MERGE_PATCH)
     finally:
@@ -280,6 +270,7 @@ def test_the_operator_can_only_end_break_glass_access(world: World) -> None:
     open_glass(world)
     annotate(world, "operator", {UNTIL: None, REASON: None, STAMP: None})
     assert UNTIL not in got(world, f"/api/v1/namespaces/{TARGET}")["metadata"]["annotations"]
+    close_glass(world)
 
 
 def test_guard_changes_stay_on_the_namespace_until_recorded(world: World) -> None:
