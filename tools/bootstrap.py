@@ -38,6 +38,8 @@ def main() -> int:
     """Prepare the requested programs. Returns exit code 1 after an error, with advice."""
     arguments = read_arguments()
     names = arguments.only or [name for name in PACKAGES if not (arguments.demo and name in NOT_FOR_DEMO)]
+    if arguments.venv_only:
+        names = []
     began = time.monotonic()
     try:
         WORK.mkdir(exist_ok=True)
@@ -46,11 +48,11 @@ def main() -> int:
             environment = Environment(ROOT)
             build = GoBuild(ROOT / "tools", WORK, environment)
             programs = Programs(arguments.into.resolve(), build, ROOT / "tools" / "prebuilt.toml")
+            did = programs.download(names, os.environ.get("LOCKFLIGHT_PREBUILT", ""))
             # Installing Python packages uses only one core.
-            with build.compiling_ahead([] if arguments.venv_only else programs.without_download(names)):
-                did = environment.prepare(RUNTIME_LOCK if arguments.demo else DEVELOPMENT_LOCK)
-            if not arguments.venv_only:
-                did |= programs.prepare(names, os.environ.get("LOCKFLIGHT_PREBUILT", ""))
+            with build.compiling_ahead(programs.missing_packages(names)):
+                did |= environment.prepare(RUNTIME_LOCK if arguments.demo else DEVELOPMENT_LOCK)
+            programs.build(names)
             if not (arguments.demo or arguments.venv_only or arguments.only):
                 did |= prepare_browser(environment.python)
     except ProvisionError as error:

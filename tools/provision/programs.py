@@ -37,35 +37,38 @@ class Programs:
         self._build = build
         self._archives = {program: a for a in pinned_archives(pins, this_platform()) for program in a.programs}
 
-    def prepare(self, names: Sequence[str], prebuilt: str) -> bool:
-        """Get the programs that are missing or out of date; whether there were any.
+    def download(self, names: Sequence[str], prebuilt: str) -> bool:
+        """Download what is missing or out of date, where that is possible. Returns whether anything was missing.
 
         `prebuilt` is the address of a mirror, empty for the publishers, or `off` for no downloads.
         """
-        if not self._missing(names):
-            return False
-        (self._folder / ".stamps").mkdir(parents=True, exist_ok=True)
-        wanted = {self._archives[name] for name in self._missing(names) if name in self._archives}
+        missing = self._missing(names)
+        wanted = {self._archives[name] for name in missing if name in self._archives}
         if wanted and prebuilt != "off":
             download(sorted(wanted, key=lambda a: a.url), self._folder / ".downloads", prebuilt, self._take_download)
-        if missing := self._missing(names):
-            if "helm" in missing and "helm-engine" not in names:
-                # Once Helm is compiled, the engine builds in seconds, and it makes the demo faster.
-                missing += self._missing(["helm-engine"])
-            unfinished = self._folder / ".unfinished"
-            try:
-                self._build.build([PACKAGES[name] for name in missing], unfinished)
-            finally:
-                # Also when it was interrupted: what is finished need not be built again.
-                for name in missing:
-                    if program := self._build.finished(PACKAGES[name], unfinished):
-                        self._put(name, program, self._build.recipe(PACKAGES[name]))
-                shutil.rmtree(unfinished, ignore_errors=True)
-        return True
+        return bool(missing)
 
-    def without_download(self, names: Sequence[str]) -> list[str]:
-        """The Go packages of missing programs that have to be built in any case."""
-        return [PACKAGES[name] for name in self._missing(names) if name not in self._archives]
+    def build(self, names: Sequence[str]) -> None:
+        """Build what is still missing or out of date."""
+        missing = self._missing(names)
+        if not missing:
+            return
+        if "helm" in missing and "helm-engine" not in names:
+            # Once Helm is compiled, the engine builds in seconds, and it makes the demo faster.
+            missing += self._missing(["helm-engine"])
+        unfinished = self._folder / ".unfinished"
+        try:
+            self._build.build([PACKAGES[name] for name in missing], unfinished)
+        finally:
+            # Also when it was interrupted: what is finished need not be built again.
+            for name in missing:
+                if program := self._build.finished(PACKAGES[name], unfinished):
+                    self._put(name, program, self._build.recipe(PACKAGES[name]))
+            shutil.rmtree(unfinished, ignore_errors=True)
+
+    def missing_packages(self, names: Sequence[str]) -> list[str]:
+        """The Go packages of the programs that are missing or out of date."""
+        return [PACKAGES[name] for name in self._missing(names)]
 
     def _missing(self, names: Sequence[str]) -> list[str]:
         return [name for name in names if not self._is_current(name)]
@@ -81,6 +84,7 @@ class Programs:
         self._put(name, program, archive.checksum)
 
     def _put(self, name: str, program: Path, made_from: str) -> None:
+        (self._folder / ".stamps").mkdir(exist_ok=True)
         # Renamed into place: whoever runs the old program keeps it, and half a program is never found.
         program.replace(self._folder / name)
         write_text(self._folder / ".stamps" / name, made_from)
