@@ -187,7 +187,7 @@ class Access:
 
     @property
     def env(self) -> dict[str, str]:
-        """Environment variables for commands, with the built programs on PATH and a separate Helm home.
+        """Environment variables for commands: the built programs on PATH, and separate caches for Helm and kubectl.
 
         Does not contain KUBECONFIG, so that nothing runs as admin by accident.
         """
@@ -195,7 +195,8 @@ class Access:
         helm = {
             f"HELM_{kind}_HOME": str(self._layout.data("helm") / kind.lower()) for kind in ("CACHE", "CONFIG", "DATA")
         }
-        return {**inherited, **helm, "PATH": f"{self.tools}{os.pathsep}{os.environ.get('PATH', '')}"}
+        path = f"{self.tools}{os.pathsep}{os.environ.get('PATH', '')}"
+        return {**inherited, **helm, "KUBECACHEDIR": str(self._layout.data("kubectl")), "PATH": path}
 
     def env_for(self, name: str) -> dict[str, str]:
         """`env` with the KUBECONFIG of a person."""
