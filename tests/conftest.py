@@ -33,6 +33,9 @@ if int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "0")) > (os.cpu_count() or 1)
     with suppress(AttributeError, OSError):
         os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 gc.set_threshold(20_000)
+if os.environ.get("LOCKFLIGHT_CLUSTER", "embedded") == "embedded":
+    # No test talks to a public server, and loading the machine's certificate authorities is slow for each client.
+    os.environ["SSL_CERT_FILE"] = os.devnull
 
 exploring.by_default()
 
@@ -127,11 +130,15 @@ def _joined_by_workers(item: pytest.Item) -> bool:
     return "tests/e2e/" in item.nodeid and item.get_closest_marker("own_cluster") is None
 
 
+_SLOW_WITHOUT_CLUSTER = {"test_crashes.py", "test_browser.py", "test_hostile_charts.py", "test_change_life.py"}
+"""If one of these modules came last, the other workers would be idle meanwhile."""
+
+
 def _turn(item: pytest.Item) -> int:
     """Sort key: the longest groups first, tests without a cluster last."""
     marker = item.get_closest_marker("cluster")
     if marker is None:
-        return 4
+        return 4 if item.path.name in _SLOW_WITHOUT_CLUSTER else 5
     if marker.kwargs.get("own"):
         return 2
     if _joined_by_workers(item):

@@ -141,7 +141,7 @@ def neighbor(operator: Operator, cluster: ClusterLike, tmp_path_factory: pytest.
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Add the end of the operator ' slog and the status of the stack's objects to the report of a failed test."""
+    """Add the end of the operator's log and the status of the stack's objects to the report of a failed test."""
     report = yield
     if report.failed and isinstance(item, pytest.Function):
         operator = item.funcargs.get("operator")

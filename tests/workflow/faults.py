@@ -35,6 +35,8 @@ class Faults:
     def __init__(self) -> None:
         self.calls: list[str] = []
         """Every mutating call, in order."""
+        self.interruptible: set[int] = set()
+        """The numbers of the calls that can be left half done."""
         self.strike: Strike | None = None
         self.meanwhile: dict[str, Callable[[], Awaitable[None]]] = {}
         """Actions to run once, right before a certain call."""
@@ -44,6 +46,8 @@ class Faults:
     ) -> T:
         """Make the call, unless struck; ``middle`` leaves it half done."""
         self.calls.append(what)
+        if middle is not None:
+            self.interruptible.add(len(self.calls))
         if what in self.meanwhile:
             await self.meanwhile.pop(what)()
         strike = self.strike

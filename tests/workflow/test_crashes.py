@@ -17,8 +17,12 @@ async def test_a_crash_at_any_write_leads_to_the_same_result(scenario: Scenario,
     ready = len(undisturbed.faults.calls)
     await undisturbed.settle()
     calls, wanted = undisturbed.faults.calls, await end(undisturbed, undisturbed.records())
-    assert len(calls) > ready
-    for at in range(ready + 1, len(calls) + 1):
+    # Requests are atomic: a crash during one is the same as a crash before or after it.
+    points = [
+        at for at in range(ready + 1, len(calls) + 1) if kind != "during" or at in undisturbed.faults.interruptible
+    ]
+    assert points
+    for at in points:
         world = FakeWorld()
         await scenario(world)
         assert len(world.faults.calls) == ready
