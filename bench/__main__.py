@@ -70,11 +70,7 @@ def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> 
     if "approvals" in chosen.only:
         names = [name(application, "3.0.0") for application in proposed]
         rows.append(pages.approve_together(w.cluster.kubeconfig("alice"), STACK, plans(w, names)))
-        with_policies, without = map(statistics.median, admission.status_patch(w, name(applications[0], "3.0.0")))
-        ratio = f"{with_policies / without:.2f}"
-        rows.append(
-            ("approval, with and without policies", f"{with_policies:.1f} ms", f"{without:.1f} ms", ratio, "1.2")
-        )
+        rows += admission.measure(w, names[0])
     return rows
 
 

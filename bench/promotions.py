@@ -4,7 +4,6 @@ Lockflight: from the moment the approval was sent until the API server answered 
 revision as deployed. Plain Helm: from the start of its process to that same write.
 """
 
-import asyncio
 import statistics
 import subprocess
 from collections import Counter
@@ -79,7 +78,7 @@ def promote(w: World, applications: Sequence[str], version: str) -> tuple[float,
     pause = 1.2 if len(names) == 1 else 3
     wait_until_quiet(w.cluster.audit_log, pause)
     used, log = cpu_seconds(w.cluster, w.operator), AuditLog(w.cluster.audit_log)
-    asyncio.run(approve(w, seen))
+    approve(w, seen)
     w.wait_for_all("promotions", names, _has_succeeded)
     wait_until_quiet(w.cluster.audit_log, pause)
     used = cpu_seconds(w.cluster, w.operator) - used

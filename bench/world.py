@@ -1,8 +1,8 @@
 """The cluster for the benchmark: the operator installed by its chart, and stacks of a hundred applications."""
 
-import asyncio
 import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import groupby
@@ -186,38 +186,16 @@ def plans(world: World, names: Sequence[str]) -> dict[str, str]:
     return {name: world.status("changerequests", name)["planDigest"] for name in names}
 
 
-async def approve(world: World, seen: Mapping[str, str]) -> None:
-    """Append an approval to each change as alice, all at once; ``seen`` are their plans."""
-    async with await client_of(world, "alice") as api:
+def approve(world: World, seen: Mapping[str, str]) -> None:
+    """Append an approval to each change as alice, sixteen at a time; ``seen`` are their plans."""
+    api = connected(world.cluster.kubeconfig("alice"))
 
-        async def one(change: str) -> None:
-            entry = {"role": "cab", "decision": "Approved", "planDigest": seen[change]}
-            status, said = await append_approval(api, change, entry)
-            if status >= 300:
-                raise RuntimeError(f"approval of {change}: {status} {said}")
+    def one(change: str) -> None:
+        entry = {"role": "cab", "decision": "Approved", "planDigest": seen[change]}
+        api.append("changerequests", change, stack_of(change), "approvals", entry)
 
-        await asyncio.gather(*(one(n) for n in seen))
-
-
-async def client_of(world: World, person: str) -> Any:
-    """A client that keeps its connections, as a person; an async context manager."""
-    from kubernetes.aio import client, config
-
-    configuration = client.Configuration()
-    await config.load_kube_config(str(world.cluster.kubeconfig(person)), client_configuration=configuration)
-    return client.ApiClient(configuration)
-
-
-async def append_approval(api: Any, change: str, entry: dict[str, str], query: str = "") -> tuple[int, str]:
-    """The CAB's one command as an HTTP request; status and answer."""
-    path = f"/apis/lockflight.dev/v1alpha1/namespaces/{stack_of(change)}/changerequests/{change}/status"
-    response = await api.rest_client.request(
-        "PATCH",
-        f"{api.configuration.host}{path}{query}",
-        headers={"Content-Type": "application/json-patch+json", "Accept": "application/json"},
-        body=[{"op": "add", "path": "/status/approvals/-", "value": entry}],
-    )
-    return response.status, (await response.read()).decode()
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(one, seen))
 
 
 def until(holds: Any, what: str, seconds: float, *, pause: float = 0.2) -> None:
