@@ -170,7 +170,7 @@ class Snapshot:
     upstream_uids: Mapping[str, str] = field(default_factory=dict)
     """UIDs of all environments of the stack, by name. Proofs from a deleted environment do not count."""
     upstream_promotions: tuple[Promotion, ...] = ()
-    """Promotions of this release into other environments."""
+    """Promotions of this release into all environments."""
     changes: tuple[ChangeRequest, ...] = ()
     """The change that the promotion names; otherwise all open changes for its release and environment."""
     bulk_change: ChangeRequest | None = None

@@ -20,20 +20,19 @@ from lockflight.policy.changes.automatic import (
     environments_to_draft_for,
     promotion_name,
 )
-from lockflight.policy.changes.history import ApplicationHistory
 from lockflight.policy.changes.hotfix import back_merge, back_merged_condition
 from lockflight.policy.changes.standard import check_pattern
 from lockflight.policy.promotion.obstacles import describe_obstacles, environments_to_plan, find_obstacles
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import release_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.policy.upstream import updated_passages
 from lockflight.ports.charts import ChartError
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.gatherer import secrets_allowed
+from lockflight.workflow.gather.passages import application_history, current_passages
 from lockflight.workflow.gather.rule_objects import ask_rights, assign_trains, calendar_of
 from lockflight.workflow.gather.snapshot import bulk_changes, effective_environment
 from lockflight.workflow.plans.planning import check_values_size, plan_for
@@ -117,13 +116,12 @@ def _latest(deps: Deps, release: Release) -> Release:
 
 async def reconcile(deps: Deps, release: Release) -> datetime | None:
     """Reconcile once; returns when to reconcile again. Raises PortError."""
-    stack, now = release.metadata.namespace, deps.clock.now()
+    stack = release.metadata.namespace
     status, retry_at = await _resolve_charts(deps, release)
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
-    needs = {name: tuple(e.spec.exit.sign_offs) if e.spec.exit else () for name, e in effective_environments.items()}
-    rows = updated_passages(status.environments, release, _relevant_promotions(deps, release), environments, now, needs)
+    rows = current_passages(deps, release, environments, effective_environments)
     running = any(row.running_since is not None for row in rows)
     passed = ", ".join(row.name for row in rows if row.signed)
     # If not all clusters of an environment got it, no proof says that it runs in some of them.
@@ -177,27 +175,6 @@ def _warn_if_back_merge_overdue(deps: Deps, before: Release, after: Release) -> 
     overdue = reasons.BACK_MERGE_OVERDUE
     if new is not None and new.reason == overdue and (old is None or old.reason != overdue):
         deps.events.emit(after, Severity.WARNING, overdue, new.message)
-
-
-def _history(deps: Deps, release: Release) -> ApplicationHistory:
-    """The history of the release's application. Changes of it do not trigger a reconciliation."""
-    store, stack, application = deps.store, release.metadata.namespace, release.spec.application
-    indexes = (Index.PROMOTIONS_OF_APPLICATION, Index.RELEASES_OF_APPLICATION)
-    with store.without_tracking():
-        return store.cached(
-            ("history", stack, application),
-            [(index, stack, application) for index in indexes],
-            lambda: ApplicationHistory(store.promotions_of(stack, application), store.siblings(stack, application)),
-        )
-
-
-def _relevant_promotions(deps: Deps, release: Release) -> tuple[Promotion, ...]:
-    """Its own promotions, and those of other releases that can replace this one, or restore it when they fail."""
-    history = _history(deps, release)
-    if history.is_deploying or any(row.running_since is not None for row in release.status.environments):
-        # This read only subscribes to changes. Old releases do not, because there may be thousands.
-        deps.store.promotions_of(release.metadata.namespace, release.spec.application)
-    return history.promotions_for(release)
 
 
 async def _resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, datetime | None]:
@@ -271,7 +248,7 @@ async def _create_automatic_promotions(
     environments = tuple(deps.store.list(Environment, stack))
     uids = {e.metadata.name: e.metadata.uid for e in environments}
     # If the promotion of a higher version fails, the next resync notices that this release may go instead.
-    history = _history(deps, release)
+    history = application_history(deps, release)
     promotions = tuple(
         automatic_promotions(
             release, effective_environments, uids, history.promotions_for(release), history.highest_releases
@@ -317,7 +294,7 @@ async def draft_changes(deps: Deps, release: Release) -> datetime | None:
     if not any(g.spec.change_control and g.spec.change_control.draft for g in effective_environments.values()):
         return None
     # Other objects rarely make a draft necessary, and the next resync notices it.
-    history = _history(deps, release)
+    history = application_history(deps, release)
     with deps.store.without_tracking():
         changes = deps.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release.metadata.name)
         environments_to_draft = tuple(

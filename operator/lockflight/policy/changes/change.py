@@ -78,7 +78,7 @@ def change_status(
     """
     base, risk = change_base(change.status.plans, {}), _risk(change)
     observed = observed_approvals(change, now)
-    used_by = _uses(change, promotions)
+    used_by = current_uses(change, promotions)
     change = change.with_fields(status=change.status.with_fields(observed=observed, used_by=used_by))
     needs = required_approvals(change, effective_environments, risk.effective, freezes, calendars)
     ballot = change_approvals(
@@ -313,7 +313,8 @@ def _kstatus(phase: ChangePhase, message: str, generation: int, now: datetime) -
     return [condition(kind, is_, phase.value, message, generation=generation, now=now) for kind, is_ in rows]
 
 
-def _uses(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:
+def current_uses(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:
+    """The uses of the change. Those whose promotion has succeeded are finished, even if status does not say so yet."""
     succeeded = {p.metadata.uid for p in promotions if p.status.phase in (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)}
     return tuple(
         use.with_fields(finished=True) if use.promotion_uid in succeeded else use for use in change.status.used_by

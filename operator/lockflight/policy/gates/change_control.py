@@ -14,6 +14,7 @@ from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.changes.bulk import why_not_approved
+from lockflight.policy.changes.change import current_uses
 from lockflight.policy.changes.emergency import is_emergency, refuse_emergency
 from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
@@ -180,7 +181,8 @@ def _ended(change: ChangeRequest) -> Verdict | None:
 
 def _used_up(inputs: GateInput, change: ChangeRequest, attempts: int) -> Verdict | None:
     environment, uid = inputs.effective.name, inputs.snapshot.promotion.metadata.uid
-    other_uses = [u for u in change.status.used_by if u.environment == environment and u.promotion_uid != uid]
+    uses = current_uses(change, inputs.snapshot.upstream_promotions)
+    other_uses = [u for u in uses if u.environment == environment and u.promotion_uid != uid]
     name = change.metadata.name
     if any(use.finished for use in other_uses):
         return denied(

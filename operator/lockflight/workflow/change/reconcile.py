@@ -321,6 +321,8 @@ async def record_use(
         "debts": add_debts(change.status.debts, owes),
         # The change itself may not have been reconciled since the last approval.
         "observed": observed_approvals(change, use.at),
+        # From now on, it must not be deleted. Its phase follows up to ten seconds later.
+        "in_use": True,
     }
     return await write_status(deps, change, change.status.with_fields(**status), guarded=True)
 

@@ -45,6 +45,7 @@ from lockflight.ports.errors import GoneError, PortError, RefusedError, Unreacha
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.ladder import read_access_ladder
+from lockflight.workflow.gather.passages import current_passages
 from lockflight.workflow.gather.related_applications import read_neighbors
 from lockflight.workflow.gather.rule_objects import ask_rights, refresh_calendar
 from lockflight.workflow.gather.snapshot import (
@@ -201,7 +202,20 @@ async def _read_objects(deps: Deps, promotion: Promotion) -> Objects:
     environment = next((e for e in objects.environments if e.metadata.name == current.spec.environment_ref.name), None)
     if environment is not None:
         await refresh_calendar(deps, stack, apply_baseline(deps, environment, objects.baselines, objects.environments))
-    return objects
+    return replace(objects, release=_with_current_passages(deps, objects))
+
+
+def _with_current_passages(deps: Deps, objects: Objects) -> Release | None:
+    """The release, also with what ended its soak time or revoked a sign-off since it was last reconciled."""
+    release = objects.release
+    if release is None or not release.status.environments:
+        return release
+    environments = {e.metadata.name: e for e in objects.environments}
+    effective = {n: apply_baseline(deps, e, objects.baselines, objects.environments) for n, e in environments.items()}
+    passages = current_passages(deps, release, environments, effective)
+    if passages == release.status.environments:
+        return release
+    return release.with_fields(status=release.status.with_fields(environments=passages))
 
 
 def _promotions_with_sign_offs(deps: Deps, promotion: Promotion) -> Iterator[str]:

@@ -1,0 +1,48 @@
+"""Which environments a release has passed, from the promotions in the store.
+
+The Release's status shows the same, but only after it was reconciled. On a busy operator, promotions come first.
+"""
+
+from collections.abc import Mapping
+
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.policy.changes.history import ApplicationHistory
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.upstream import updated_passages
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+
+
+def current_passages(
+    deps: Deps,
+    release: Release,
+    environments: Mapping[str, Environment],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> tuple[Passage, ...]:
+    """The proofs in the release's status, updated with everything that its application's promotions have done since."""
+    needs = {name: tuple(e.spec.exit.sign_offs) if e.spec.exit else () for name, e in effective_environments.items()}
+    promotions = _relevant_promotions(deps, release)
+    return updated_passages(release.status.environments, release, promotions, environments, deps.clock.now(), needs)
+
+
+def application_history(deps: Deps, release: Release) -> ApplicationHistory:
+    """The history of the release's application. Changes of it do not trigger a reconciliation."""
+    store, stack, application = deps.store, release.metadata.namespace, release.spec.application
+    indexes = (Index.PROMOTIONS_OF_APPLICATION, Index.RELEASES_OF_APPLICATION)
+    with store.without_tracking():
+        return store.cached(
+            ("history", stack, application),
+            [(index, stack, application) for index in indexes],
+            lambda: ApplicationHistory(store.promotions_of(stack, application), store.siblings(stack, application)),
+        )
+
+
+def _relevant_promotions(deps: Deps, release: Release) -> tuple[Promotion, ...]:
+    """Its own promotions, and those of other releases that can replace this one, or restore it when they fail."""
+    history = application_history(deps, release)
+    if history.is_deploying or any(row.running_since is not None for row in release.status.environments):
+        # This read only subscribes to changes. Old releases do not, because there may be thousands.
+        deps.store.promotions_of(release.metadata.namespace, release.spec.application)
+    return history.promotions_for(release)

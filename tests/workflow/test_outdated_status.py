@@ -1,0 +1,70 @@
+"""A busy operator reconciles promotions first. No gate opens because the status of a change or release is outdated."""
+
+from datetime import timedelta
+
+from lockflight.api import reasons
+from lockflight.workflow.runtime.keys import Key
+from tests.workflow.world import INTEGRATION, PRODUCTION, UAT, FakeWorld
+
+
+async def reconcile_only(world: FakeWorld, promotion: str) -> None:
+    """Reconcile one promotion, while everything else stays in the queue."""
+    await world.watch()
+    await world.process.process_key(Key("Promotion", world.stack, promotion))
+
+
+async def test_an_approval_is_used_up_before_the_change_shows_it(fake: FakeWorld) -> None:
+    first = await fake.approved()
+    await reconcile_only(fake, first)
+    assert await fake.phase(first) == "Succeeded"
+    assert [use.get("finished", False) for use in await fake.uses("chg-1")] == [False]
+    again = await fake.promote("payments-1.0.0", "production", name="again", changeRequestRef={"name": "chg-1"})
+    await reconcile_only(fake, again)
+    assert await fake.gate(again, "ChangeControl") == reasons.APPROVAL_USED
+    assert await fake.history("production") == [("1.0.0", "deployed")]
+
+
+async def test_a_change_is_protected_from_deletion_as_soon_as_it_is_used(fake: FakeWorld) -> None:
+    promotion = await fake.approved()
+    assert not (await fake.status("ChangeRequest", "chg-1")).get("inUse")
+    await reconcile_only(fake, promotion)
+    assert (await fake.status("ChangeRequest", "chg-1"))["inUse"]
+
+
+async def test_soak_time_ends_before_the_release_shows_that_it_was_replaced(fake: FakeWorld) -> None:
+    await fake.environment("integration", INTEGRATION)
+    await fake.environment("uat", {**UAT, "promotesFrom": ["integration"], "soak": "1h"})
+    release, newer = await fake.release("1.0.0"), await fake.release("1.1.0")
+    await fake.promote(release, "integration")
+    soaking = await fake.promote(release, "uat")
+    await fake.settle()
+    await fake.advance(minutes=59)
+    assert await fake.gate(soaking, "Soak") == reasons.SOAKING
+    await reconcile_only(fake, await fake.promote(newer, "integration"))
+    assert await fake.running("integration") == {"app": "1.1.0"}
+    fake.clock.advance(timedelta(minutes=2))
+    await reconcile_only(fake, soaking)
+    assert await fake.gate(soaking, "Soak") == reasons.NOT_RUNNING_UPSTREAM
+    assert await fake.history("uat") == []
+
+
+async def test_a_rejected_sign_off_counts_before_the_release_shows_it(fake: FakeWorld) -> None:
+    await fake.environment("uat", {**UAT, "exit": {"signOffs": [{"role": "business"}]}})
+    await fake.environment("production", {**PRODUCTION, "promotesFrom": ["uat"]})
+    release = await fake.release("1.0.0")
+    accepted = await fake.promote(release, "uat")
+    await fake.change("chg-1", release)
+    await fake.settle()
+    await fake.sign_off(accepted, "carol")
+    await fake.advance(minutes=1)
+    await fake.approve("chg-1")
+    await fake.advance(minutes=1)
+    repeated = await fake.promote(release, "uat", name="again")
+    await reconcile_only(fake, repeated)
+    await fake.sign_off(repeated, "carol", decision="Rejected")
+    await reconcile_only(fake, repeated)
+    assert await fake.phase(repeated) == "Rejected"
+    promotion = await fake.promote(release, "production")
+    await reconcile_only(fake, promotion)
+    assert await fake.gate(promotion, "Order") == reasons.UPSTREAM_SIGN_OFF_REJECTED
+    assert await fake.history("production") == []
