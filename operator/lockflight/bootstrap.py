@@ -146,6 +146,8 @@ async def operator(
         guard = Guard.model_validate_json(settings.guard)
         helm = _helm(settings, clock, leader, environment, client)
         stack.push_async_callback(helm.close)
+        slots = DeploymentSlots(settings.helm_concurrency)
+        events = EventPoster(client, clock, settings.identity, busy=lambda: slots.crowded)
         deps = Deps(
             clock=clock,
             hub=cluster,
@@ -166,14 +168,14 @@ async def operator(
                 mirrors=settings.image_mirrors,
                 plain_http=settings.plain_http_registries,
             ),
-            events=await stack.enter_async_context(EventPoster(client, clock, settings.identity)),
+            events=await stack.enter_async_context(events),
             metrics=metrics,
             leadership=leader,
             audit=trail,
             store=store,
             signatures=SignatureVerifier(),
             notify=Messenger(),
-            deployment_slots=DeploymentSlots(settings.helm_concurrency),
+            deployment_slots=slots,
             options=Options(
                 root_namespace=settings.root_namespace,
                 values_max_bytes=settings.values_max_bytes,

@@ -247,30 +247,30 @@ async def test_a_forged_approval_that_was_let_through_is_tried_again_for_everybo
 async def test_stacks_are_tested_in_turn_and_all_together_after_a_policy_change() -> None:
     clock, admission = FakeClock(), FakeAdmission()
     deps = make_deps(admission=admission, clock=clock)
-    for number in range(150):
+    for number in range(50):
         deps.store.put(environment("uat", "UAT", f"stack-{number}"))
     changed = asyncio.Event()
     testing = asyncio.create_task(selftest.check_forever(deps, changed, lambda _: None))
     await _rest()
-    assert len(admission.forged) == 150
+    assert len(admission.forged) == 50
     for minute in range(1, 6):
         for _ in range(60):
             clock.advance(timedelta(seconds=1))
             await _rest()
-        assert len(admission.forged) <= 150 + 60 * minute
-    assert {f.namespace for f in admission.forged[150:]} == {f"stack-{n}" for n in range(150)}
-    deps.self_test.suspects.add("stack-149")
+        assert len(admission.forged) <= 50 + 20 * minute
+    assert {f.namespace for f in admission.forged[50:]} == {f"stack-{n}" for n in range(50)}
+    deps.self_test.suspects.add("stack-49")
     admission.forged.clear()
     for _ in range(70):
         clock.advance(timedelta(seconds=1))
         await _rest()
-    assert "stack-149" in {f.namespace for f in admission.forged}
+    assert "stack-49" in {f.namespace for f in admission.forged}
     admission.forged.clear()
     changed.set()
     await _rest()
     clock.advance(timedelta(seconds=1))
     await _rest()
-    assert len(admission.forged) >= 150
+    assert len(admission.forged) >= 50
     testing.cancel()
 
 

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections import OrderedDict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -18,6 +18,7 @@ _QUEUED = 10_000
 """A promotion causes about four events, and a thousand promotions can be approved at once."""
 _REMEMBERED = 4_096
 _LONGEST_MESSAGE = 1_024
+_PAUSE_WHILE_BUSY = timedelta(seconds=1)
 _COMPONENT = "lockflight"
 _log = structlog.get_logger(__name__)
 
@@ -33,9 +34,10 @@ class EventPoster:
         *,
         once_per: timedelta = timedelta(minutes=5),
         drain_seconds: float = 3.0,
+        busy: Callable[[], bool] = lambda: False,
     ) -> None:
         """``instance``: the reporting instance. Identical events for the same object are posted at most once per
-        ``once_per``."""
+        ``once_per``. While the operator is ``busy``, one event is posted per second, unless a warning is queued."""
         self._client = client
         self._clock = clock
         self._instance = instance
@@ -45,6 +47,8 @@ class EventPoster:
         self._told: OrderedDict[tuple[str, str, str], datetime] = OrderedDict()
         self._task: asyncio.Task[None] | None = None
         self._full = False
+        self._busy = busy
+        self._queued_warnings = 0
 
     async def __aenter__(self) -> "EventPoster":
         """Start posting."""
@@ -70,6 +74,8 @@ class EventPoster:
             if not self._full:
                 _log.warning("events are dropped: the queue is full", reason=reason, object=obj.metadata.name)
             self._full = True
+        else:
+            self._queued_warnings += severity is Severity.WARNING
 
     def _was_just_posted(self, news: tuple[str, str, str], now: datetime) -> bool:
         last_posted = self._told.get(news)
@@ -118,3 +124,6 @@ class EventPoster:
             finally:
                 self._queue.task_done()
                 self._full = self._full and not self._queue.empty()
+                self._queued_warnings -= event["type"] == Severity.WARNING.value
+            if self._busy() and not self._queued_warnings:
+                await self._clock.sleep(_PAUSE_WHILE_BUSY)

@@ -13,7 +13,7 @@ from pydantic import ValidationError
 
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
 from lockflight.adapters.target import Jobs, LiveObjects
-from lockflight.adapters.versioned import Items, VersionedLists
+from lockflight.adapters.versioned import Items, VersionedLists, read_versions
 from lockflight.api.common import (
     API_VERSION,
     BREAK_GLASS_ANNOTATIONS,
@@ -23,6 +23,7 @@ from lockflight.api.common import (
     STATIC_SUFFIX,
     VERSION,
 )
+from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME, AnyObject
 from lockflight.api.schema import METADATA, METADATA_LIST
 from lockflight.policy.access.guard import TargetNamespace, namespace_of
@@ -35,6 +36,8 @@ from lockflight.ports.kubernetes import Forgery, JobResult, Live, Registered
 from lockflight.ports.operator import Clock
 
 _RIGHTS_FOR = timedelta(seconds=10)
+_MANY_TARGETS = 16
+"""Environments with so many targets in their status are only transferred again after they have changed."""
 
 
 class KubeCluster:
@@ -47,6 +50,7 @@ class KubeCluster:
         self._live = LiveObjects(client)
         self._rbac = VersionedLists(client, RbacObjects)
         self._namespaced_rbac: tuple[Items, Mapping[str, RbacObjects]] = ((), {})
+        self._large_lists: dict[str, tuple[AnyObject, ...]] = {}
         self._jobs = Jobs(client, clock)
         self._rights: OrderedDict[tuple[Any, ...], tuple[datetime, bool]] = OrderedDict()
 
@@ -59,11 +63,18 @@ class KubeCluster:
 
     async def list(self, kind: str, namespace: str | None = None, selector: str = "") -> Sequence[AnyObject]:
         """All objects of the kind that can be parsed, read in pages."""
+        path = _object_path(kind, namespace)
+        if not selector and (known := self._large_lists.get(path)) is not None:
+            versions = {(obj.metadata.uid, obj.metadata.resource_version) for obj in known}
+            if await read_versions(self._client, path) == versions:
+                return known
+            self._large_lists.pop(path, None)
         objects: list[AnyObject] = []
-        query = {"labelSelector": selector} if selector else {}
-        async for item in self._client.all_items(_object_path(kind, namespace), query):
+        async for item in self._client.all_items(path, {"labelSelector": selector} if selector else {}):
             with suppress(ValidationError):
                 objects.append(_parsed(kind, item))
+        if not selector and sum(len(o.status.targets) for o in objects if isinstance(o, Environment)) >= _MANY_TARGETS:
+            self._large_lists[path] = tuple(objects)
         return tuple(objects)
 
     async def create(self, obj: Mapping[str, Any]) -> AnyObject | None:

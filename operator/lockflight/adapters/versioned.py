@@ -42,16 +42,19 @@ class VersionedLists:
 
     async def _list(self, path: str, kind: str, *, large: bool) -> Items:
         previous = self._lists.get(path)
-        if previous is not None and large:
-            metadata = items_of(await self._client.get(path, accept=METADATA_LIST))
-            if _versions(metadata) == _versions(previous):
-                return previous
+        if previous is not None and large and await read_versions(self._client, path) == _versions(previous):
+            return previous
         items = items_of(await self._client.get(path))
         if previous is None or _versions(items) != _versions(previous):
             # Items in a list have no kind of their own.
             previous = tuple({**item, "kind": kind} for item in items)
         _remember(self._lists, path, previous)
         return previous
+
+
+async def read_versions(client: KubeClient, path: str) -> frozenset[tuple[str, str]]:
+    """UID and resource version of every object in a list, without their contents. Raises PortError."""
+    return _versions(items_of(await client.get(path, accept=METADATA_LIST)))
 
 
 def _remember(lists: OrderedDict[Any, Items], key: object, items: Items) -> None:

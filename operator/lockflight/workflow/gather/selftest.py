@@ -105,7 +105,7 @@ INTERVAL: Final = timedelta(minutes=1)
 INTERVAL_AFTER_FAILURE: Final = timedelta(seconds=5)
 # Policies take effect about a second after a change, so a newer comparison adds nothing.
 _AS_GOOD_AS_NEW: Final = timedelta(seconds=1)
-_PROBES_PER_INTERVAL: Final = 60
+_PROBES_PER_INTERVAL: Final = 20
 _REUSED_FOR: Final = timedelta(seconds=10)
 """How long the result of a forged approval counts for other objects of the same kind and stack, as long as no policy,
 binding, or CRD changes."""

@@ -243,8 +243,10 @@ async def _note_deployed(
         approved = replace(approval.of(number), all_fields=not run.planned.stand_ins)
         return approved.find_difference(recorded.objects, namespace_in(run.namespace), revision)
 
-    differences = [await asyncio.to_thread(compared, number) for number in (revision, 1)]
-    return None if None in differences else Failure(f"component {component.name}: {differences[0]}")
+    difference = await asyncio.to_thread(compared, revision)
+    if difference is None or await asyncio.to_thread(compared, 1) is None:
+        return None
+    return Failure(f"component {component.name}: {difference}")
 
 
 async def _apply_component(
