@@ -61,8 +61,8 @@ test-integration: setup ## Run the tests against a real API server
 test-e2e: setup ## Run the end-to-end tests of the operator
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) tests/e2e $(ARGS)
 
-test-faults: setup ## Crash the operator at every write request, and inject all other faults (takes hours)
-	@$(RUN) pytest tests/faults $(ARGS)
+test-faults: setup ## Crash the operator at every write request, and inject all other faults (takes an hour)
+	@$(RUN) pytest --dist load --maxschedchunk 1 -n 2 tests/faults $(ARGS)
 
 screenshots: setup ## Write a screenshot of each web page to dist/screenshots
 	@$(RUN) tests.unit.web.screenshots

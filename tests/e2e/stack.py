@@ -47,6 +47,27 @@ def advance_until(
     return eventually(advance_and_check, description, seconds)
 
 
+def stack_values(
+    name: str, environments: Sequence[Mapping[str, Any]], applications: Sequence[str], people: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Values for the chart of a stack, with the usual groups besides ``people``."""
+    return {
+        "stack": name,
+        "applications": list(applications),
+        "environments": list(environments),
+        "people": {
+            "releasers": [{"kind": "Group", "name": "developers"}],
+            "approvers": {"cab": [{"kind": "Group", "name": "cab"}]},
+            "signers": {
+                "qa": [{"kind": "Group", "name": "qa"}],
+                "business": [{"kind": "Group", "name": "business"}],
+            },
+            "governors": [{"kind": "Group", "name": "platform"}],
+            **people,
+        },
+    }
+
+
 @dataclass
 class Stack:
     """One stack. Its namespace and, by default, its application have the same name."""
@@ -101,22 +122,7 @@ class Stack:
         people: Mapping[str, Any] | None = None,
     ) -> None:
         """Install the stack's chart, and wait until its environments are reconciled."""
-        self.values = {
-            "stack": self.name,
-            "applications": list(applications),
-            "environments": list(environments),
-            "people": {
-                "releasers": [{"kind": "Group", "name": "developers"}],
-                "approvers": {"cab": [{"kind": "Group", "name": "cab"}]},
-                "signers": {
-                    "qa": [{"kind": "Group", "name": "qa"}],
-                    "business": [{"kind": "Group", "name": "business"}],
-                },
-                "governors": [{"kind": "Group", "name": "platform"}],
-                **(people or {}),
-            },
-            **(values or {}),
-        }
+        self.values = stack_values(self.name, environments, applications, people or {}) | dict(values or {})
         self.helm(
             "upgrade",
             "--install",

@@ -6,12 +6,15 @@ import gzip
 import itertools
 import json
 import re
+import threading
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from math import inf
 from pathlib import Path
 from time import monotonic
 from typing import Any
 
+from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import STACK_LABEL
 from lockflight.api.kinds import BY_NAME, LIVING, AnyObject
@@ -19,11 +22,12 @@ from lockflight.api.promotion import Phase
 from lockflight.devcluster.operator import NAMESPACE
 from lockflight.policy.terms import plan as ours
 from lockflight.policy.terms.plan import HelmStatus, Revision
-from tests.e2e.stack import Stack
+from tests.apiserver import connected
+from tests.e2e.stack import Stack, stack_values
 from tests.faults.operator import Operator
-from tests.waiting import MAX_WAIT
+from tests.waiting import MAX_WAIT, eventually
 from tests.workflow.scenarios import end
-from tests.workflow.world import World
+from tests.workflow.world import World, rendered
 
 _UNIQUE = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{12,64}|20[0-9]{2}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z")
 """Values that differ in each run: UIDs, digests, and times."""
@@ -31,6 +35,10 @@ _PAUSE = 0.7
 """After so many seconds without requests, the operator may have nothing to do."""
 _numbers = itertools.count(1)
 _PEOPLE = {"approvers": {role: [{"kind": "Group", "name": role}] for role in ("cab", "ecab")}}
+_ANY_STACK = "faults00000"
+_manifests: dict[str, list[str]] = {}
+"""By its values: the rendered objects of the stack's chart."""
+_rendering = threading.Lock()
 
 
 class ClusterWorld(World):
@@ -45,7 +53,9 @@ class ClusterWorld(World):
         self.log_begins = log.stat().st_size if log is not None else 0
         """The size of the API server's audit log before the stack was created."""
         self._there = Stack(operator.cluster, self.stack, folder)
+        self._admin = connected(operator.cluster.kubeconfig("admin"))
         self._environments: list[dict[str, Any]] = []
+        self._applied: set[str] = set()
         self.created = 0
         """The number of objects created by people."""
         self.before_creating: Callable[[int], None] = lambda _: None
@@ -56,7 +66,24 @@ class ClusterWorld(World):
     async def environment(self, name: str, spec: Mapping[str, Any]) -> None:
         rest = {key: value for key, value in spec.items() if key != "tier"}
         self._environments.append({"name": name, "tier": spec["tier"], "spec": rest})
-        await asyncio.to_thread(self._there.install, self._environments, people=_PEOPLE)
+        await asyncio.to_thread(self._apply_stack_chart)
+
+    def _apply_stack_chart(self) -> None:
+        """Apply what is new in the stack's chart. Starting helm for each of a thousand stacks would take minutes."""
+        values = json.dumps(stack_values(_ANY_STACK, self._environments, (), _PEOPLE))
+        with _rendering:
+            if values not in _manifests:
+                objects = rendered(self.operator.cluster, "lockflight-stack", json.loads(values))
+                _manifests[values] = [json.dumps(obj) for obj in objects]
+        for manifest in _manifests[values]:
+            if manifest not in self._applied:
+                self._admin.apply(json.loads(manifest.replace(_ANY_STACK, self.stack)))
+                self._applied.add(manifest)
+        for name in self.environments:
+            eventually(partial(self._is_reconciled, name), f"environment {name} to be reconciled")
+
+    def _is_reconciled(self, environment: str) -> bool:
+        return self._there.condition("lfenv", environment, reasons.READY)["reason"] != reasons.NOT_PROCESSED
 
     async def create(self, kind: str, name: str, spec: Mapping[str, Any]) -> None:
         self.created += 1
@@ -77,7 +104,8 @@ class ClusterWorld(World):
         """Wait until the operator has nothing to do."""
         deadline = monotonic() + MAX_WAIT
         await asyncio.sleep(0.3)
-        while self._idle < _PAUSE or self._idle < await asyncio.to_thread(self._longest_pause):
+        # Reading takes time, in which the operator may have gone on. So its last request is looked at afterwards.
+        while self._idle < _PAUSE or await asyncio.to_thread(self._longest_pause) > self._idle:
             assert monotonic() < deadline, f"the operator never comes to rest: {self._there.summary()}"
             await asyncio.sleep(0.2)
 
@@ -174,8 +202,8 @@ class ClusterWorld(World):
     def remove(self) -> None:
         """Delete everything."""
         self._there.remove()
-        targets = [self.target(environment) for environment in self.environments]
-        self._there.kubectl("delete", "namespace", *targets, "--ignore-not-found", "--wait=false")
+        for environment in self.environments:
+            self._admin.delete("namespace", self.target(environment))
 
     @property
     def environments(self) -> Sequence[str]:
