@@ -32,6 +32,7 @@ class FakeCluster:
         self._clock = clock or FakeClock()
         self._versions = itertools.count(1)
         self._objects: dict[_Key, dict[str, Any]] = {}
+        self._last_watched: dict[_Key, tuple[dict[str, Any], AnyObject]] = {}
         self.namespaces: dict[str, TargetNamespace] = {}
         self.annotations: dict[str, dict[str, str]] = {}
         """Namespaces by name."""
@@ -106,7 +107,12 @@ class FakeCluster:
 
     def everything(self) -> tuple[AnyObject, ...]:
         """All watched objects, without counting as a request."""
-        return tuple(self._parsed(raw) for (kind, _, _), raw in self._objects.items() if kind != "AuditRecord")
+        watched = {key: raw for key, raw in self._objects.items() if key[0] != "AuditRecord"}
+        for key, raw in watched.items():
+            # Tests ask after every step, and most objects are the same as before.
+            if key not in self._last_watched or self._last_watched[key][0] != raw:
+                self._last_watched[key] = _copied(raw), self._parsed(raw)
+        return tuple(self._last_watched[key][1] for key in watched)
 
     def records(self) -> list[AuditRecord]:
         """The audit records in order, without counting as a request."""
