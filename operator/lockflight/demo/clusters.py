@@ -1,5 +1,6 @@
 """The fourth act: production is a cluster of its own."""
 
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -59,8 +60,10 @@ def _connect(n: Narrator, prod: Narrator) -> None:
     command, file = ["lockflight", "clusters", "init", CLUSTER], f"{CLUSTER}.yaml"
     credentials = prod.run("admin", command, comment=f"{' '.join(command)} > {file}", quiet=True)
     options = ["-n", NAMESPACE, "--reuse-values", "--set", f"clusters.secretNames={{{CLUSTER}-kubeconfig}}"]
-    chart = str(asset("charts/lockflight"))
-    n.run("admin", ["helm", "upgrade", "lockflight", chart, *options], quiet=True)
+    # The API server validates the same, and Helm would take four seconds longer.
+    upgrade = ["helm", "upgrade", "lockflight", str(asset("charts/lockflight")), "--disable-openapi-validation"]
+    shown = f"helm upgrade lockflight charts/lockflight {shlex.join(options)}"
+    n.run("admin", [*upgrade, *options], comment=shown, quiet=True)
     n.run("admin", ["kubectl", "apply", "-f", "-"], comment=f"kubectl apply -f {file}", stdin=credentials)
     n.until("the cluster to be connected", lambda: _is_guarded(n))
     n.run("admin", ["lockflight", "clusters"])
