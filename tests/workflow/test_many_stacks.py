@@ -81,3 +81,19 @@ async def test_a_promotion_that_waits_for_approvals_is_part_of_every_resync(fake
     promotion = await fake.promote(release, "production")
     await fake.settle()
     assert await _resyncs_with(fake, promotion) == RESYNC_TURNS
+
+
+async def test_a_gate_that_is_checked_regularly_writes_nothing_until_it_opens(fake: FakeWorld) -> None:
+    await fake.environment("integration", INTEGRATION)
+    fake.cluster.deployers.clear()
+    promotion = await fake.promote(await fake.release("1.0.0"), "integration")
+    await fake.settle()
+    await fake.advance(seconds=31)
+    assert await fake.phase(promotion) == "Waiting"
+    fake.cluster.requests.clear()
+    await fake.advance(seconds=31)
+    await fake.restart()
+    assert fake.cluster.writes == []
+    fake.cluster.deployers.add(fake.target("integration"))
+    await fake.advance(seconds=31)
+    assert await fake.phase(promotion) == "Succeeded"

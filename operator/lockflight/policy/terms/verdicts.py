@@ -1,7 +1,7 @@
 """The verdict of a gate, and short functions that create one."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
@@ -55,6 +55,15 @@ class NamedVerdict:
 
 RECHECK_INTERVAL: Final = timedelta(seconds=30)
 """How often to check what sends no events, such as RBAC permissions or a registry."""
+
+
+def without_rechecks(verdicts: Sequence[NamedVerdict], now: datetime) -> tuple[NamedVerdict, ...]:
+    """The verdicts for status. The time of a regular check is left out, or every check would write a new one."""
+    recheck = now + RECHECK_INTERVAL
+    return tuple(
+        replace(row, verdict=replace(row.verdict, retry_at=None)) if row.verdict.retry_at == recheck else row
+        for row in verdicts
+    )
 
 
 def passed(message: str = "", reason: str = reasons.PASSED, retry_at: datetime | None = None) -> Verdict:

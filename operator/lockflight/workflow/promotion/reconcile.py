@@ -54,7 +54,7 @@ from lockflight.policy.gates import evaluate_all
 from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, decide
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.policy.terms.verdicts import NamedVerdict
+from lockflight.policy.terms.verdicts import NamedVerdict, without_rechecks
 from lockflight.ports.charts import CacheError
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, UnreachableError
 from lockflight.ports.operator import Severity
@@ -165,7 +165,7 @@ def _sole_writer(deps: Deps, promotion: Promotion, snapshot: Snapshot) -> Abstra
 def _evaluate(deps: Deps, snapshot: Snapshot) -> tuple[tuple[NamedVerdict, ...], Decision]:
     now = deps.clock.now()
     verdicts = evaluate_all(snapshot, now)
-    return verdicts, decide(snapshot, verdicts, now)
+    return without_rechecks(verdicts, now), decide(snapshot, verdicts, now)
 
 
 def _target(snapshot: Snapshot) -> tuple[str, str]:
