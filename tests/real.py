@@ -21,6 +21,7 @@ from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.terms.plan import deployer_user
 from lockflight.ports.charts import PulledChart
 from tests.apiserver import connected
+from tests.waiting import eventually
 
 SAMPLE = Path(__file__).parent / "charts" / "sample"
 _RBAC = "rbac.authorization.k8s.io"
@@ -69,7 +70,17 @@ def new_namespace(cluster: ClusterLike, *, deploys: bool = True, labels: Mapping
         }
         objects.append(binding)
     apply(cluster, *objects)
+    if deploys:
+        # The API server authorizes from a cache, which learns of the binding a moment later.
+        eventually(lambda: _deployer_has_rights(cluster, name), f"the rights of the deployer in {name}")
     return name
+
+
+def _deployer_has_rights(cluster: ClusterLike, namespace: str) -> bool:
+    attributes = {"verb": "list", "resource": "secrets", "namespace": namespace}
+    review = {"spec": {"user": deployer_user(namespace), "resourceAttributes": attributes}}
+    path = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
+    return bool(connected(cluster.kubeconfig("admin")).send("POST", path, review)["status"]["allowed"])
 
 
 def push(cluster: ClusterLike, chart: Path, folder: Path) -> None:
