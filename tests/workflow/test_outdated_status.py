@@ -1,9 +1,10 @@
-"""A busy operator reconciles promotions first. No gate opens because the status of a change or release is outdated."""
+"""A busy operator reconciles promotions first. No gate opens because the status of another object is outdated."""
 
 from datetime import timedelta
 
 from lockflight.api import reasons
 from lockflight.workflow.runtime.keys import Key
+from tests.workflow.test_waves import approved, regions, versions
 from tests.workflow.world import INTEGRATION, PRODUCTION, UAT, FakeWorld
 
 
@@ -68,3 +69,25 @@ async def test_a_rejected_sign_off_counts_before_the_release_shows_it(fake: Fake
     await reconcile_only(fake, promotion)
     assert await fake.gate(promotion, "Order") == reasons.UPSTREAM_SIGN_OFF_REJECTED
     assert await fake.history("production") == []
+
+
+async def test_a_hotfix_does_not_replace_a_release_that_the_environment_does_not_show_yet(fake: FakeWorld) -> None:
+    await regions(fake, target={"clusters": ["eu", "us"]})
+    await approved(fake, "1.0.0")
+    newer = await fake.release("1.1.0")
+    hotfix = await fake.release("1.2.0", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    await fake.change("chg-newer", newer, "HelmRollback")
+    await fake.change("chg-hotfix", hotfix, "HelmRollback", hotfix={"defect": "PAY-12"})
+    await fake.settle()
+    await fake.approve("chg-newer")
+    await fake.approve("chg-hotfix")
+    await fake.settle()
+    first = await fake.promote(newer, "production")
+    for _ in range(4):
+        await reconcile_only(fake, first)
+    assert await fake.phase(first) == "Succeeded"
+    assert (await fake.status("Environment", "production"))["running"] == "payments-1.0.0"
+    second = await fake.promote(hotfix, "production")
+    await reconcile_only(fake, second)
+    assert versions(fake) == {"eu": "1.1.0", "us": "1.1.0"}
+    assert await fake.gate(second, "Version") == reasons.BASE_NOT_RUNNING

@@ -36,7 +36,6 @@ from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.environments.effective import baseline_problems, upstream_environments
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
-from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results
 from lockflight.ports.errors import ConflictError
@@ -54,6 +53,7 @@ from lockflight.workflow.gather.ladder import (
     temporary_access,
     warn_about_refused_access,
 )
+from lockflight.workflow.gather.passages import current_targets
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.live.compare import configuration_pending
@@ -114,10 +114,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     problems = (
         baseline_problems(environment.spec) if root else (*effective.problems, *filter(None, [unknown, *missing]))
     )
-    # Only immutable fields are used: application and version.
-    with deps.store.without_tracking():
-        releases = [deps.store.get(Release, stack, name) for name in {p.spec.release_ref.name for p in promotions}]
-    rows = environment_targets(environment, promotions, {r.metadata.name: r for r in releases if r is not None})
+    rows = current_targets(deps, environment)
     ready = condition(
         reasons.READY,
         *_ready_condition(environment, effective, problems, rows, root=root),

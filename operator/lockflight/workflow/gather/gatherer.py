@@ -20,7 +20,7 @@ from lockflight.api.environment_rules import DATA_CLASS_LABEL, DriftMode
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import AnyObject, Living
 from lockflight.api.promotion import Action, Promotion, PromotionSpec, WaveStatus
-from lockflight.api.release import Release
+from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.approvals.decisions import questions
 from lockflight.policy.approvals.evidence import attestations_to_verify
@@ -45,7 +45,7 @@ from lockflight.ports.errors import GoneError, PortError, RefusedError, Unreacha
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.ladder import read_access_ladder
-from lockflight.workflow.gather.passages import current_passages
+from lockflight.workflow.gather.passages import current_passages, current_targets
 from lockflight.workflow.gather.related_applications import read_neighbors
 from lockflight.workflow.gather.rule_objects import ask_rights, refresh_calendar
 from lockflight.workflow.gather.snapshot import (
@@ -202,7 +202,19 @@ async def _read_objects(deps: Deps, promotion: Promotion) -> Objects:
     environment = next((e for e in objects.environments if e.metadata.name == current.spec.environment_ref.name), None)
     if environment is not None:
         await refresh_calendar(deps, stack, apply_baseline(deps, environment, objects.baselines, objects.environments))
-    return replace(objects, release=_with_current_passages(deps, objects))
+    return replace(
+        objects, release=_with_current_passages(deps, objects), environments=_with_current_targets(deps, objects)
+    )
+
+
+def _with_current_targets(deps: Deps, objects: Objects) -> tuple[Environment, ...]:
+    """The environments. For a hotfix, those with several clusters have current targets, which prove its base."""
+    if objects.release is None or objects.release.spec.type is not ReleaseType.HOTFIX:
+        return objects.environments
+    return tuple(
+        each.with_fields(status=each.status.with_fields(targets=current_targets(deps, each))) if each.clusters else each
+        for each in objects.environments
+    )
 
 
 def _with_current_passages(deps: Deps, objects: Objects) -> Release | None:

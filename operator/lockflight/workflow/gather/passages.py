@@ -1,14 +1,16 @@
-"""Which environments a release has passed, from the promotions in the store.
+"""Which environments a release has passed, and what runs in an environment, from the promotions in the store.
 
-The Release's status shows the same, but only after it was reconciled. On a busy operator, promotions come first.
+The status of these objects shows the same, but only after they were reconciled. On a busy operator, promotions come
+first.
 """
 
 from collections.abc import Mapping
 
-from lockflight.api.environment import Environment
+from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.policy.changes.history import ApplicationHistory
+from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import updated_passages
 from lockflight.workflow.runtime.deps import Deps
@@ -25,6 +27,16 @@ def current_passages(
     needs = {name: tuple(e.spec.exit.sign_offs) if e.spec.exit else () for name, e in effective_environments.items()}
     promotions = _relevant_promotions(deps, release)
     return updated_passages(release.status.environments, release, promotions, environments, deps.clock.now(), needs)
+
+
+def current_targets(deps: Deps, environment: Environment) -> tuple[TargetStatus, ...]:
+    """The targets in the environment's status, updated with everything that its promotions have done since."""
+    stack = environment.metadata.namespace
+    promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, environment.metadata.name)
+    # Only immutable fields are used: application and version.
+    with deps.store.without_tracking():
+        releases = [deps.store.get(Release, stack, name) for name in {p.spec.release_ref.name for p in promotions}]
+    return environment_targets(environment, promotions, {r.metadata.name: r for r in releases if r is not None})
 
 
 def application_history(deps: Deps, release: Release) -> ApplicationHistory:
