@@ -282,23 +282,23 @@ def demo(*, keep: bool, name: str) -> None:
     """Watch a release on its way to production in a demo, on a real API server."""
     from concurrent.futures import ThreadPoolExecutor
 
-    from lockflight.demo import clusters
+    from lockflight.demo import board, clusters, proof, story
+    from lockflight.demo.acts import Act, play
     from lockflight.demo.narrator import DemoError, Narrator
-    from lockflight.demo.story import tell
     from lockflight.devcluster import DEMO_PEOPLE, Cluster, DevClusterError, NotUpError
     from lockflight.devcluster.external import open_cluster
     from lockflight.devcluster.operator import OperatorError, install, start
     from lockflight.devcluster.programs import OPERATOR
     from lockflight.devcluster.state import Layout, default_state
 
-    console, started_at, state = Console(width=120, soft_wrap=True), monotonic(), default_state(name)
+    console, started_at, state = Console(file=sys.stdout, width=120, soft_wrap=True), monotonic(), default_state(name)
     console.print("[bold]Lockflight demo[/]: one release reaches production, and others are stopped.")
     other_name = f"{name}-{clusters.CLUSTER}"
     for each in (name, other_name):
         with suppress(NotUpError):
             # Always start with an empty cluster.
             Cluster.attach(default_state(each)).down(purge=True)
-    operator = cluster = other_cluster = None
+    operator = cluster = None
     try:
         cluster = open_cluster(
             state,
@@ -306,17 +306,22 @@ def demo(*, keep: bool, name: str) -> None:
             detached=keep,
             progress=lambda line: console.print(f"  {line}", style="dim", highlight=False, markup=False),
         )
+        # For the lockflight commands of the demo, which run in this process.
+        os.environ |= {**cluster.env, "COLUMNS": "110"}
         with TemporaryDirectory(prefix="lockflight-demo-") as folder, ThreadPoolExecutor(1) as background:
+            work = Path(folder)
+            acts: list[Act] = [
+                lambda transcript: story.tell(Narrator(cluster, transcript), work),
+                lambda transcript: board.tell(Narrator(cluster, transcript), work),
+                lambda transcript: proof.tell(Narrator(cluster, transcript), work),
+            ]
             if isinstance(cluster, Cluster):
-                # The cluster of the last act starts while the others are played.
-                other_cluster = background.submit(clusters.start_production, default_state(other_name), detached=keep)
-            install(cluster)
+                other = background.submit(clusters.start_production, default_state(other_name), detached=keep)
+                acts.append(lambda transcript: clusters.tell(Narrator(cluster, transcript), work, other.result()))
+            install(cluster, sets=[clusters.CHART_SETTING])
             operator = start(cluster, state / "operator", log=Layout(state).log(OPERATOR))
             operator.wait_ready()
-            narrator = Narrator(cluster, console)
-            tell(narrator, Path(folder))
-            if other_cluster is not None:
-                clusters.tell(narrator, Path(folder), other_cluster.result())
+            play(acts, console)
     except (DemoError, OperatorError, DevClusterError) as problem:
         console.print(f"The demo stopped: {problem}", style="bold red", markup=False)
         if operator is not None:
@@ -325,7 +330,7 @@ def demo(*, keep: bool, name: str) -> None:
     else:
         console.print(f"\n[bold]Done[/] in {monotonic() - started_at:.0f} s.")
         if keep:
-            names = (name,) if other_cluster is None else (name, other_name)
+            names = (name, other_name) if isinstance(cluster, Cluster) else (name,)
             console.print(_how_to_use(cluster.env["PATH"], cluster.kubeconfig("jo"), names), markup=False)
     finally:
         if not keep and operator is not None:

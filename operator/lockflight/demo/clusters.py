@@ -1,10 +1,8 @@
 """The fourth act: production is a cluster of its own."""
 
-import shlex
 from pathlib import Path
 from typing import Any
 
-from lockflight.assets import asset
 from lockflight.demo.narrator import DemoError, Narrator, Steps
 from lockflight.devcluster.access import DEMO_PEOPLE
 from lockflight.devcluster.cluster import Cluster
@@ -13,6 +11,8 @@ from lockflight.devcluster.targets import install_target
 
 STACK, CLUSTER = "orders", "prod"
 TARGET = f"{STACK}-production"
+CHART_SETTING = f"clusters.secretNames={{{CLUSTER}-kubeconfig}}"
+"""For the operator's chart: the Secret with the credentials for the second cluster."""
 SMOKE = {"verification": [{"name": "smoke", "helmTest": {"timeout": "1m"}}]}
 VALUES: dict[str, Any] = {
     "stack": STACK,
@@ -46,7 +46,7 @@ def start_production(state: Path, *, detached: bool) -> Cluster:
 
 def tell(n: Narrator, work: Path, production: Cluster) -> None:
     """Run this part of the demo. Raises DemoError if something unexpected happens."""
-    prod, s = Narrator(production, n.console, CLUSTER), Steps(n, STACK, work)
+    prod, s = Narrator(production, n.transcript, CLUSTER), Steps(n, STACK, work)
     _connect(n, prod)
     _deploy(s, prod)
     _by_hand(n, prod)
@@ -59,11 +59,7 @@ def _connect(n: Narrator, prod: Narrator) -> None:
     )
     command, file = ["lockflight", "clusters", "init", CLUSTER], f"{CLUSTER}.yaml"
     credentials = prod.run("admin", command, comment=f"{' '.join(command)} > {file}", quiet=True)
-    options = ["-n", NAMESPACE, "--reuse-values", "--set", f"clusters.secretNames={{{CLUSTER}-kubeconfig}}"]
-    # The API server validates the same, and Helm would take four seconds longer.
-    upgrade = ["helm", "upgrade", "lockflight", str(asset("charts/lockflight")), "--disable-openapi-validation"]
-    shown = f"helm upgrade lockflight charts/lockflight {shlex.join(options)}"
-    n.run("admin", [*upgrade, *options], comment=shown, quiet=True)
+    n.because(f"the operator may read this Secret, because its chart was installed with --set {CHART_SETTING}")
     n.run("admin", ["kubectl", "apply", "-f", "-"], comment=f"kubectl apply -f {file}", stdin=credentials)
     n.until("the cluster to be connected", lambda: _is_guarded(n))
     n.run("admin", ["lockflight", "clusters"])

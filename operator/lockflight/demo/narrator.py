@@ -7,20 +7,24 @@ import subprocess
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from threading import Lock
 from time import monotonic, sleep
 from typing import Any
 
 import yaml
-from rich.console import Console
+from rich.text import Text
 
 from lockflight.api.kinds import KINDS
 from lockflight.assets import asset
 from lockflight.cli.client import Server
 from lockflight.cli.commands import CliError
 from lockflight.cli.main import cli
+from lockflight.demo.acts import Chapter, Transcript
 from lockflight.devcluster.external import ClusterLike, push_chart
 
 _KINDS = {kind.short: kind for kind in KINDS}
+_STANDARD_STREAMS = Lock()
+"""Held while a command runs in this process, because the command takes over its input and output."""
 
 
 class DemoError(Exception):
@@ -32,17 +36,15 @@ class Narrator:
     """Runs and prints commands as named people."""
 
     cluster: ClusterLike
-    console: Console
+    transcript: Transcript
     context: str = ""
     """Shown with each command that does not run in the first cluster."""
-    _step: int = 0
     _server: Server | None = None
 
     def chapter(self, title: str, why: str) -> None:
         """Start a step."""
-        self._step += 1
-        self.console.print(f"\n[bold cyan]{self._step}. {title}[/]")
-        self.console.print(f"[dim]{why}[/]")
+        self.transcript.add(Chapter(title))
+        self.transcript.add(Text(why, "dim"))
 
     def run(
         self,
@@ -56,11 +58,11 @@ class Narrator:
     ) -> str:
         """Run a command as ``who``. Raises DemoError if it fails or, with ``refused``, if it succeeds."""
         person = f"{who}@{self.context}" if self.context else who
-        self.console.print(f"[green]{person} $[/] {comment or _shown(command)}", highlight=False, soft_wrap=True)
+        self.transcript.add(Text.assemble((f"{person} $", "green"), " ", comment or _shown(command)))
         result = self._call(who, command, stdin)
         text = (result.stdout + result.stderr).strip()
         if text and not quiet:
-            self.console.print(_indented(text), highlight=False, markup=False, soft_wrap=True)
+            self.transcript.add(Text(_indented(text)))
         if (result.returncode != 0) != refused:
             msg = f"{_shown(command)} ended with {result.returncode}: {text}"
             raise DemoError(msg)
@@ -85,7 +87,7 @@ class Narrator:
 
     def because(self, text: str) -> None:
         """Print an explanation."""
-        self.console.print(f"→ {text}", style="dim", highlight=False, markup=False)
+        self.transcript.add(Text(f"→ {text}", "dim"))
 
     def get(self, kind: str, namespace: str, name: str) -> dict[str, Any]:
         """A Lockflight object by the short name of its kind; empty if it does not exist. Prints nothing.
@@ -103,15 +105,16 @@ class Narrator:
         """Wait for the operator. Raises DemoError with ``what`` after the timeout."""
         deadline = monotonic() + seconds
         while not holds():
+            self.transcript.raise_if_cancelled()
             if monotonic() > deadline:
                 msg = f"timeout after {seconds:.0f} s while waiting for {what}"
                 raise DemoError(msg)
             sleep(0.1)
 
     def _call(self, who: str, command: Sequence[str], stdin: str | None) -> subprocess.CompletedProcess[str]:
-        environment = {**self.cluster.env_for(who), "COLUMNS": "110"}
         if command[0] == "lockflight":
-            return _lockflight(command, environment, stdin)
+            return _lockflight(command, self.cluster.kubeconfig(who), stdin)
+        environment = self.cluster.env_for(who)
         program = shutil.which(command[0], path=environment["PATH"]) or command[0]
         return subprocess.run(
             [program, *command[1:]],
@@ -124,13 +127,12 @@ class Narrator:
         )
 
 
-def _lockflight(
-    command: Sequence[str], environment: Mapping[str, str], stdin: str | None
-) -> subprocess.CompletedProcess[str]:
+def _lockflight(command: Sequence[str], kubeconfig: Path, stdin: str | None) -> subprocess.CompletedProcess[str]:
     """Run a lockflight command in this process, because loading it takes longer than running it."""
     from click.testing import CliRunner
 
-    result = CliRunner().invoke(cli, command[1:], input=stdin, env=environment, prog_name="lockflight")
+    with _STANDARD_STREAMS:
+        result = CliRunner().invoke(cli, ["--kubeconfig", str(kubeconfig), *command[1:]], stdin, prog_name="lockflight")
     if result.exception is not None and not isinstance(result.exception, SystemExit):
         raise result.exception
     return subprocess.CompletedProcess(command, result.exit_code, result.stdout, result.stderr)

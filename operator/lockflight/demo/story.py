@@ -1,10 +1,9 @@
-"""The story of ``make demo``."""
+"""The first act: one release reaches production, and others are stopped."""
 
 import json
 from pathlib import Path
 from typing import Any
 
-from lockflight.demo import board, proof
 from lockflight.demo.narrator import DemoError, Narrator, Steps
 
 STACK = "payments"
@@ -61,7 +60,7 @@ CHANGE = {
 
 
 def tell(n: Narrator, work: Path) -> None:
-    """Run the whole story. Raises DemoError if something unexpected happens."""
+    """Run this part of the demo. Raises DemoError if something unexpected happens."""
     s = Steps(n, STACK, work)
     _stack(s)
     _charts(s)
@@ -71,8 +70,6 @@ def tell(n: Narrator, work: Path) -> None:
     _skip(s)
     _swapped(s)
     _end(s)
-    board.tell(n, work)
-    proof.tell(n, work)
 
 
 def _stack(s: Steps) -> None:
