@@ -85,6 +85,8 @@ class GoBuild:
             return
         command: list[str | Path] = [go, "list", "-export", *self._flags, *packages]
         quiet = subprocess.DEVNULL
+        # With a low priority, because the block cannot use a second core to catch up.
+        command = [nice, *command] if (nice := shutil.which("nice")) else command
         with subprocess.Popen(command, env=self.env(go), cwd=self._modules, stdout=quiet, stderr=quiet) as compiling:
             try:
                 yield
