@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -137,7 +138,11 @@ class Stack:
         )
         for environment in environments:
             name = environment["name"]
-            eventually(lambda n=name: self.condition("lfenv", n, "Ready"), f"environment {name} to be looked at")
+            eventually(partial(self._is_reconciled, name), f"environment {name} to be reconciled")
+
+    def _is_reconciled(self, environment: str) -> bool:
+        found = self.get("lfenv", environment)
+        return bool(found["status"].get("observedGeneration") == found["metadata"]["generation"])
 
     def chart(
         self,
