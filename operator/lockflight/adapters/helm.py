@@ -1,24 +1,17 @@
 """Implements the Helm port with helm 4 commands, as the namespace's virtual deployer."""
 
 import asyncio
-import json
 import re
-import shutil
-import tempfile
-import time
-from collections.abc import AsyncIterator, Callable, Collection, Coroutine, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
 from typing import Any
 
 from lockflight.adapters import charts, post_renderer
 from lockflight.adapters.api_client import KubeClient, items_of, path_of
 from lockflight.adapters.helm_engine import Approve, HelmCommands
 from lockflight.adapters.helm_messages import (
-    DEBUG_HINT,
-    error_message,
     failure_message,
     failure_summary,
     one_line,
@@ -26,33 +19,27 @@ from lockflight.adapters.helm_messages import (
     revision_of,
     unapproved_result,
 )
-from lockflight.adapters.helm_program import HEADROOM, Capabilities, HelmEnvironment, discover, ran_out_of_memory, split
+from lockflight.adapters.helm_program import Capabilities, HelmEnvironment, discover
+from lockflight.adapters.helm_render import HelmRenderer, delete_leftovers, working_folder
 from lockflight.adapters.helm_storage import HelmStorage
 from lockflight.adapters.process import Finished, finish_despite_cancellation
 from lockflight.adapters.target import PodLogs
-from lockflight.api import reasons
 from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
-from lockflight.policy.plans.cluster_scoped import ClusterKinds, defined_apis
+from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.terms.plan import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
-from lockflight.ports.charts import CacheError, ChartError, PulledChart
+from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.errors import PortError
-from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult, Recorded, Rendered, RenderError
+from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
 from lockflight.ports.operator import Clock
-from lockflight.work_queue import FairSlots
 
-_RENDER_SECONDS = 60.0
-_RENDERINGS = 2
-_LARGEST_RENDERING = 16 * 1_048_576
 _LONGEST_WARNING = 500
 _CAPABILITIES_FOR = timedelta(minutes=10)
 _CAPABILITIES_ARE_FRESH_FOR = timedelta(seconds=2)
 """Many promotions can start at the same time."""
-_LEFTOVER_SECONDS = 600.0
 # Helm's own timeouts are shorter, because their messages name what was not ready.
 _AFTER_HELMS_TIMEOUT = 15.0
 _TESTS = re.compile(r"^TEST SUITE:\s+([-.a-z0-9]{1,253})\s*$", re.MULTILINE)
 _MOST_TESTS = 8
-_DEFINITIONS = re.compile(r"^# Source: .*/crds/", re.MULTILINE)
 
 
 class HelmCli:
@@ -90,16 +77,16 @@ class HelmCli:
         self._history_max = history_max
         self._check_lease = check_lease
         self._test_slots = asyncio.Semaphore(concurrency)
-        self._render_places = FairSlots(_RENDERINGS)
+        self._renderer = HelmRenderer(self._commands, environment.scratch)
         self._running: dict[tuple[str, str], asyncio.Task[HelmResult]] = {}
         self._capabilities: tuple[datetime, Capabilities] | None = None
-        _delete_leftovers(environment.scratch)
+        delete_leftovers(environment.scratch)
         post_renderer.install_plugin(environment.plugins)
 
     async def revisions(
         self, namespace: str, application: str | None, *, fresh: bool = True, adopted: Collection[str] = ()
     ) -> tuple[Revision, ...]:
-        """The revisions of Helm releases named ``<application>-…`` or ``also``; None: all. Raises PortError."""
+        """The revisions of Helm releases named ``<application>-…`` or in ``adopted``; None: all. Raises PortError."""
         stored = await self._storage.list(namespace, fresh=fresh)
         if application is None:
             return stored
@@ -112,51 +99,12 @@ class HelmCli:
     async def render(self, job: HelmJob, capabilities: Capabilities | None = None) -> Rendered:
         """All objects that would be applied: CRDs, manifests and hooks in ``objects``, and tests in ``hooks``.
 
-        ``able``: the capabilities of the cluster, by default of this one.
+        ``capabilities``: those of the cluster, by default of this one.
 
         Raises RenderError; ChartError if the cached chart was changed; PortError if the cluster does not report its
         capabilities.
         """
-        capabilities = capabilities or await self.capabilities()
-        apis = job.apis.union(capabilities.api_versions)
-        async with self._render_places.taken(job.namespace), self._working_folder(job.chart, job.values) as folder:
-            text = await self._template(job, folder, capabilities.kube_version, apis)
-            rendered = await asyncio.to_thread(split, text)
-            if job.revision > 1 or not _DEFINITIONS.search(text):
-                return rendered
-            # Helm first installs the definitions in a chart's folder crds, so its templates see these APIs.
-            own = defined_apis(rendered.objects) - apis
-            if own:
-                text = await self._template(job, folder, capabilities.kube_version, apis | own)
-                rendered = await asyncio.to_thread(split, text)
-            return rendered
-
-    async def _template(self, job: HelmJob, folder: Path, kube_version: str, apis: frozenset[str]) -> str:
-        """The rendered chart as text. Raises RenderError."""
-        args = [
-            "template",
-            job.helm_release,
-            str(folder / "chart.tgz"),
-            *("--namespace", job.namespace),
-            *("--values", str(folder / "values.json")),
-            *("--kube-version", kube_version),
-            *("--api-versions", ",".join(sorted(apis))),
-            "--include-crds",
-            *(("--is-upgrade",) if job.revision > 1 else ()),
-        ]
-        result = await self._commands.render(args, folder=folder, seconds=_RENDER_SECONDS, max_out=_LARGEST_RENDERING)
-        if result.timed_out:
-            msg = f"rendering the chart took longer than {_RENDER_SECONDS:g} s: simplify its templates"
-            raise RenderError(msg)
-        if result.overflowed:
-            msg = f"the rendered chart is larger than {_LARGEST_RENDERING // 1_048_576} MiB: split it"
-            raise RenderError(msg)
-        if result.code != 0 and ran_out_of_memory(result.err):
-            msg = f"the chart needs more than {HEADROOM // 1_048_576} MiB of memory to render: check its loops"
-            raise RenderError(msg)
-        if result.code != 0:
-            raise RenderError(one_line(error_message(result, folder)).removesuffix(DEBUG_HINT).strip())
-        return result.out.decode(errors="replace")
+        return await self._renderer.render(job, capabilities or await self.capabilities())
 
     async def cluster_kinds(self, namespace: str) -> ClusterKinds:
         """The cluster-scoped kinds of this cluster. Raises PortError."""
@@ -258,7 +206,7 @@ class HelmCli:
 
     async def _upgrade(self, job: HelmJob) -> HelmResult:
         try:
-            async with self._working_folder(job.chart, job.values) as folder:
+            async with working_folder(self._environment.scratch, job.chart, job.values) as folder:
                 images = {name: new for name, new in job.images.items() if name != new}
                 plan = folder / "plan.json"
                 with charts.disk(folder.parent):
@@ -462,24 +410,6 @@ class HelmCli:
             *_timeout(timeout),
         )
 
-    @asynccontextmanager
-    async def _working_folder(self, chart: PulledChart, values: Mapping[str, Any]) -> AsyncIterator[Path]:
-        """A temporary private folder with the verified chart and the values. Raises ChartError."""
-        data, note = await asyncio.to_thread(charts.load, chart.path)
-        if note.archive != chart.archive:
-            msg = f"the cached chart {chart.path.name} differs from the planned one: restart the operator"
-            raise ChartError(reasons.DIGEST_MISMATCH, msg, final=False)
-        with charts.disk(self._environment.scratch):
-            folder = tempfile.TemporaryDirectory(dir=self._environment.scratch, prefix="helm-")
-        with folder as name:
-            directory = Path(name)
-            with charts.disk(directory.parent):
-                (directory / "chart.tgz").write_bytes(data)
-                file = directory / "values.json"
-                file.touch(mode=0o600)
-                file.write_text(json.dumps(values))
-            yield directory
-
     async def capabilities(self) -> Capabilities:
         """The capabilities of this cluster for rendering charts, cached for ten minutes. Raises PortError."""
         now = self._clock.now()
@@ -523,13 +453,3 @@ def _labels(labels: Mapping[str, str]) -> Sequence[str]:
 
 def _timeout(timeout: timedelta) -> Sequence[str]:
     return ("--timeout", f"{max(1, int(timeout.total_seconds()))}s")
-
-
-def _delete_leftovers(scratch: Path) -> None:
-    """Delete old files of killed processes, which may contain secret values. Helm no longer uses them."""
-    for leftover in scratch.iterdir():
-        try:
-            if leftover.is_dir() and time.time() - leftover.stat().st_mtime > _LEFTOVER_SECONDS:
-                shutil.rmtree(leftover, ignore_errors=True)
-        except FileNotFoundError:
-            continue

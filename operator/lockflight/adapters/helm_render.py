@@ -1,0 +1,115 @@
+"""Renders charts without access to a cluster, and gives Helm a private folder with the chart and its values."""
+
+import asyncio
+import json
+import re
+import shutil
+import tempfile
+import time
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+from lockflight.adapters import charts
+from lockflight.adapters.helm_engine import HelmCommands
+from lockflight.adapters.helm_messages import (
+    DEBUG_HINT,
+    error_message,
+    one_line,
+)
+from lockflight.adapters.helm_program import HEADROOM, Capabilities, ran_out_of_memory, split
+from lockflight.api import reasons
+from lockflight.policy.plans.cluster_scoped import defined_apis
+from lockflight.ports.charts import ChartError, PulledChart
+from lockflight.ports.helm import HelmJob, Rendered, RenderError
+from lockflight.work_queue import FairSlots
+
+_RENDER_SECONDS = 60.0
+_RENDERINGS = 2
+_LARGEST_RENDERING = 16 * 1_048_576
+_LEFTOVER_SECONDS = 600.0
+_DEFINITIONS = re.compile(r"^# Source: .*/crds/", re.MULTILINE)
+
+
+class HelmRenderer:
+    """Renders a few charts at a time. Namespaces take turns."""
+
+    def __init__(self, commands: HelmCommands, scratch: Path) -> None:
+        self._commands = commands
+        self._scratch = scratch
+        self._render_places = FairSlots(_RENDERINGS)
+
+    async def render(self, job: HelmJob, capabilities: Capabilities) -> Rendered:
+        """All objects that would be applied. Raises RenderError; ChartError if the cached chart was changed."""
+        apis = job.apis.union(capabilities.api_versions)
+        async with (
+            self._render_places.taken(job.namespace),
+            working_folder(self._scratch, job.chart, job.values) as folder,
+        ):
+            text = await self._template(job, folder, capabilities.kube_version, apis)
+            rendered = await asyncio.to_thread(split, text)
+            if job.revision > 1 or not _DEFINITIONS.search(text):
+                return rendered
+            # Helm first installs the definitions in a chart's folder crds, so its templates see these APIs.
+            own = defined_apis(rendered.objects) - apis
+            if own:
+                text = await self._template(job, folder, capabilities.kube_version, apis | own)
+                rendered = await asyncio.to_thread(split, text)
+            return rendered
+
+    async def _template(self, job: HelmJob, folder: Path, kube_version: str, apis: frozenset[str]) -> str:
+        """The rendered chart as text. Raises RenderError."""
+        args = [
+            "template",
+            job.helm_release,
+            str(folder / "chart.tgz"),
+            *("--namespace", job.namespace),
+            *("--values", str(folder / "values.json")),
+            *("--kube-version", kube_version),
+            *("--api-versions", ",".join(sorted(apis))),
+            "--include-crds",
+            *(("--is-upgrade",) if job.revision > 1 else ()),
+        ]
+        result = await self._commands.render(args, folder=folder, seconds=_RENDER_SECONDS, max_out=_LARGEST_RENDERING)
+        if result.timed_out:
+            msg = f"rendering the chart took longer than {_RENDER_SECONDS:g} s: simplify its templates"
+            raise RenderError(msg)
+        if result.overflowed:
+            msg = f"the rendered chart is larger than {_LARGEST_RENDERING // 1_048_576} MiB: split it"
+            raise RenderError(msg)
+        if result.code != 0 and ran_out_of_memory(result.err):
+            msg = f"the chart needs more than {HEADROOM // 1_048_576} MiB of memory to render: check its loops"
+            raise RenderError(msg)
+        if result.code != 0:
+            raise RenderError(one_line(error_message(result, folder)).removesuffix(DEBUG_HINT).strip())
+        return result.out.decode(errors="replace")
+
+
+@asynccontextmanager
+async def working_folder(scratch: Path, chart: PulledChart, values: Mapping[str, Any]) -> AsyncIterator[Path]:
+    """A temporary private folder with the verified chart and the values. Raises ChartError."""
+    data, note = await asyncio.to_thread(charts.load, chart.path)
+    if note.archive != chart.archive:
+        msg = f"the cached chart {chart.path.name} differs from the planned one: restart the operator"
+        raise ChartError(reasons.DIGEST_MISMATCH, msg, final=False)
+    with charts.disk(scratch):
+        folder = tempfile.TemporaryDirectory(dir=scratch, prefix="helm-")
+    with folder as name:
+        directory = Path(name)
+        with charts.disk(directory.parent):
+            (directory / "chart.tgz").write_bytes(data)
+            file = directory / "values.json"
+            file.touch(mode=0o600)
+            file.write_text(json.dumps(values))
+        yield directory
+
+
+def delete_leftovers(scratch: Path) -> None:
+    """Delete old files of killed processes, which may contain secret values. Helm no longer uses them."""
+    for leftover in scratch.iterdir():
+        try:
+            if leftover.is_dir() and time.time() - leftover.stat().st_mtime > _LEFTOVER_SECONDS:
+                shutil.rmtree(leftover, ignore_errors=True)
+        except FileNotFoundError:
+            continue
