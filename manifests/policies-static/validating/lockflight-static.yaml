@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:beb4ec85a13eb12f137c9d93d39cb49349feefc2e05cc03675f67ede8d028ac4 '
+      'sha256:36426ba50cbb4125fc2f809343e95a58b925ae897e3c5c98938fc0dd825680cb '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -20,6 +20,9 @@ _USER = {
     "bound": "request.operation == 'DELETE' ? oldObject : object",
 }
 
+_SUBJECT_NAMESPACE = "s.?namespace.orValue(variables.place)"
+"""For RBAC, a service account without a namespace is in the namespace of the RoleBinding."""
+
 
 def _virtual() -> list[dict[str, Any]]:
     return validating(
@@ -48,7 +51,8 @@ def _virtual() -> list[dict[str, Any]]:
             Check(
                 "!variables.deployer || request.resource.group != 'rbac.authorization.k8s.io' || "
                 "request.resource.resource != 'rolebindings' || request.operation == 'DELETE' || "
-                "variables.subjects.all(s, s.kind == 'ServiceAccount' && s.?namespace.orValue('') == variables.place)",
+                "variables.subjects.all(s, s.kind == 'ServiceAccount' && "
+                f"{_SUBJECT_NAMESPACE} == variables.place)",
                 "'charts can only bind roles to service accounts in namespace ' + variables.place + ': remove other "
                 "subjects from RoleBinding ' + object.metadata.name + ', and ask the platform team for access for "
                 "people'",
@@ -70,7 +74,7 @@ def _virtual() -> list[dict[str, Any]]:
             Check(
                 "!variables.access || request.operation == 'DELETE' || variables.subjects.all(s, "
                 "!s.name.startsWith('system:') && !s.name.startsWith('lockflight:') && !(s.kind == 'ServiceAccount' && "
-                f"'system:serviceaccount:' + s.?namespace.orValue('') + ':' + s.name == {literal(OPERATOR)}))",
+                f"'system:serviceaccount:' + {_SUBJECT_NAMESPACE} + ':' + s.name == {literal(OPERATOR)}))",
                 "variables.user + ' cannot grant access to system groups or to Lockflight: remove them from "
                 "RoleBinding ' + object.metadata.name",
                 "Forbidden",
@@ -148,8 +152,10 @@ def _impersonation() -> list[dict[str, Any]]:
         {
             "binding": "request.resource.resource.endsWith('bindings')",
             "changed": "request.operation == 'CREATE' || object.?rules != oldObject.?rules",
+            # The API server passes a role without rules with `rules: null`, which orValue does not replace.
+            "rules": "object.?rules.orValue(null) == null ? [] : object.rules",
             "impersonates": (
-                "!variables.binding && object.?rules.orValue([]).exists(r, "
+                "!variables.binding && variables.rules.exists(r, "
                 "r.verbs.exists(v, v == '*' || v.startsWith('impersonate')) && "
                 f"r.?resourceNames.orValue([]).exists(n, {_NAMES}))"
             ),

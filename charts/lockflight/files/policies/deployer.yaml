@@ -85,7 +85,9 @@ spec:
       || request.resource.group != 'rbac.authorization.k8s.io'
       || request.resource.resource != 'rolebindings'
       || request.operation == 'DELETE'
-      || variables.subjects.all(s, s.kind == 'ServiceAccount' && s.?namespace.orValue('') == variables.place)
+      || variables.subjects.all(s,
+        s.kind == 'ServiceAccount' && s.?namespace.orValue(variables.place) == variables.place
+      )
     messageExpression: |-
       'charts can only bind roles to service accounts in namespace ' + variables.place
       + ': remove other subjects from RoleBinding ' + object.metadata.name
@@ -117,7 +119,7 @@ spec:
         && !s.name.startsWith('lockflight:')
         && !(
           s.kind == 'ServiceAccount'
-          && 'system:serviceaccount:' + s.?namespace.orValue('') + ':'
+          && 'system:serviceaccount:' + s.?namespace.orValue(variables.place) + ':'
             + s.name == 'system:serviceaccount:lockflight-system:lockflight'
         )
       )

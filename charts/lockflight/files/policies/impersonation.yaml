@@ -31,10 +31,12 @@ spec:
   - name: changed
     expression: |-
       request.operation == 'CREATE' || object.?rules != oldObject.?rules
+  - name: rules
+    expression: 'object.?rules.orValue(null) == null ? [] : object.rules'
   - name: impersonates
     expression: |-
       !variables.binding
-      && object.?rules.orValue([]).exists(r,
+      && variables.rules.exists(r,
         r.verbs.exists(v, v == '*' || v.startsWith('impersonate'))
         && r.?resourceNames.orValue([]).exists(n,
           n.startsWith('lockflight:') || n == 'system:serviceaccount:lockflight-system:lockflight'
