@@ -1,7 +1,7 @@
 """Lockflight reads manifests as the API server does."""
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from lockflight.devcluster.external import ClusterLike
@@ -64,6 +64,8 @@ def as_lockflight_reads(text: str) -> object:
 
 @BOUNDED
 @given(st.lists(ODD | PLAIN, min_size=1, max_size=6))
+@example([".0_0", ".1_5e1_0", "._5", ".5_", ".5__0", ".5_e1", ".5e_1", "-._5", "1_._5", "1e1_0", "0_x_1", "_1"])
+@example([".5e999", "0b-11", "0b+1", "-0b-1", "0B-1", "0_8", "+_", "1" * 5000, "+18446744073709551615"])
 def test_scalars_are_read_as_the_api_server_reads_them(server: Server, scalars: list[str]) -> None:
     text = RELEASE + "".join(f"      k{number}: {scalar}\n" for number, scalar in enumerate(scalars))
     assert as_lockflight_reads(text) == as_server_reads(server, text)
@@ -71,6 +73,8 @@ def test_scalars_are_read_as_the_api_server_reads_them(server: Server, scalars: 
 
 @BOUNDED
 @given(st.lists(st.tuples(ODD | PLAIN, st.integers(0, 9)), min_size=1, max_size=4))
+@example([(".0_0", 0)])
+@example([(".2_5", 0), ("1e0_1", 1), ("0_8", 2), ("._5", 3)])
 def test_keys_are_read_as_the_api_server_reads_them_or_refused(server: Server, pairs: list[tuple[str, int]]) -> None:
     text = RELEASE + "".join(f"      {key}: {value}\n" for key, value in pairs)
     found = as_lockflight_reads(text)

@@ -5,6 +5,7 @@ text, the last of several equal keys counts, and keys become text. Whatever they
 next, and tags that hide what stands there, are refused.
 """
 
+import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -237,12 +238,13 @@ def _with_text_keys(mapping: Mapping[Any, Any], line: int) -> dict[str, Any]:
 
 def _is_fraction(event: yaml.ScalarEvent) -> bool:
     """Whether Kubernetes treats the number as a float, even without a fraction: 5. and 5 are two keys."""
-    return event.tag == _FLOAT_TAG or _FRACTION.match(event.value) is not None
+    return event.tag == _FLOAT_TAG or isinstance(_number(event.value), float)
 
 
 def _fraction_text(text: str, line: int) -> str:
     """The key for a number with a point or an exponent, if it is short and not very large or small."""
-    value = float(text.replace("_", ""))
+    number = _number(text)
+    value = math.nan if number is None else float(number)
     short = f"{value:.6g}"
     if float(short) != value or not (value == 0 or 1e-4 <= abs(value) < 1e6):
         msg = f"the key {text} is a number: put it in quotes"
@@ -294,19 +296,27 @@ def _plain(text: str, line: int) -> Any:
         return _WORDS[text]
     if text[0] not in "0123456789+-.":
         return text
-    if text[0] == ".":
-        return _float(text) if _FLOAT.match(text) else _no_infinity(text, line)
+    number = _number(text)
+    if number is None:
+        return _no_infinity(text, line)
+    # The conversion to JSON and back makes 5.0 an integer.
+    return int(number) if int(number) == number and -(2**63) <= number < 2**63 else number
+
+
+def _number(text: str) -> int | float | None:
+    """The number that go-yaml reads; None for text.
+
+    It ignores all underscores, except in a number that begins with a point: there they have to stand between digits.
+    """
     digits = text.replace("_", "")
-    if _INTEGER.match(digits):
-        number = _integer(digits)
-        if -(2**63) <= number < 2**63:
-            return number
-        if digits[0] not in "+-" and number < 2**64:
-            return float(number)
-    if _FLOAT.match(digits):
-        value = _float(digits)
-        return text if value is None else value
-    return _no_infinity(text, line)
+    if text.startswith("."):
+        return _finite(digits) if _LEADING_POINT.fullmatch(text) else None
+    number = _integer(digits)
+    if number is not None and -(2**63) <= number < 2**63:
+        return number
+    if number is not None and number < 2**64 and "+" not in digits and "-" not in digits:
+        return float(number)
+    return _finite(digits) if _FLOAT.fullmatch(digits) else None
 
 
 def _no_infinity(text: str, line: int) -> str:
@@ -316,20 +326,17 @@ def _no_infinity(text: str, line: int) -> str:
     return text
 
 
-def _integer(text: str) -> int:
-    sign = -1 if text[0] == "-" else 1
-    digits = text.lstrip("+-").lower()
-    if len(digits) > 1 and digits[0] == "0" and digits[1].isdigit():
-        return sign * int(digits, 8)
-    return sign * int(digits, 0)
-
-
-def _float(digits: str) -> float | int | None:
-    """The number after a conversion to JSON and back, which makes 5.0 an integer; None if it is too large."""
-    value = float(digits)
-    if value in (float("inf"), float("-inf")):
+def _integer(text: str) -> int | None:
+    if not _INTEGER.fullmatch(text):
         return None
-    return int(value) if value.is_integer() and -(2**63) <= value < 2**63 else value
+    digits = text.replace("+", "").replace("-", "")
+    is_octal = digits[0] == "0" and digits.isdigit()
+    return (-1 if "-" in text else 1) * int(digits, 8 if is_octal else 0)
+
+
+def _finite(digits: str) -> float | None:
+    value = float(digits)
+    return value if math.isfinite(value) else None
 
 
 def _odd_tag(tag: str) -> str:
@@ -339,9 +346,9 @@ def _odd_tag(tag: str) -> str:
 
 _PARSER: Final = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _TOO_DEEP: Final = f"it is nested deeper than {MOST_LEVELS} levels"
-_INTEGER: Final = re.compile(r"^[-+]?(0[xX][0-9a-fA-F]+|0[oO]?[0-7]+|0[bB][01]+|0|[1-9][0-9]*)$")
-_FLOAT: Final = re.compile(r"^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?$")
-_FRACTION: Final = re.compile(r"^[-+]?[0-9_]*([.][0-9_]*([eE][-+]?[0-9]+)?|[eE][-+]?[0-9]+)$")
+_INTEGER: Final = re.compile(r"[-+]?(0[xX][0-9a-fA-F]+|0[oO]?[0-7]+|0[bB][01]+|0|[1-9][0-9]{0,19})|0b[-+][01]+")
+_FLOAT: Final = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?")
+_LEADING_POINT: Final = re.compile(r"\.[0-9]+(_[0-9]+)*([eE][-+]?[0-9]+(_[0-9]+)*)?")
 _NOT_FINITE: Final = frozenset({".inf", ".Inf", ".INF", ".nan", ".NaN", ".NAN"})
 _WORDS: Final[Mapping[str, Any]] = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True),
