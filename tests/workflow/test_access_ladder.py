@@ -105,7 +105,7 @@ async def test_concurrent_reads_keep_each_others_cache(fake: FakeWorld) -> None:
 
     async def slow(namespace: str | None) -> Sequence[Mapping[str, Any]]:
         found = await read(namespace)
-        deps.access_holders.pop("old", None)
+        deps.rbac.invalidate_holders("old")
         return found
 
     fake.cluster.rbac = slow  # type: ignore[method-assign]

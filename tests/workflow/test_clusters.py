@@ -261,7 +261,7 @@ async def test_the_policies_of_a_removed_cluster_are_dropped(fake: FakeWorld) ->
     fake.cluster.delete("Cluster", ROOT, "prod")
     await fake.settle()
     assert fake.clusters.connected == {}
-    assert fake.process.deps.cluster_tests == {}
+    assert fake.process.deps.last_seen.cluster_test("prod") is None
 
 
 async def test_a_lost_upstream_cluster_does_not_hold_up_production(fake: FakeWorld) -> None:

@@ -288,9 +288,9 @@ async def test_queued_deployments_delay_the_comparison_by_one_minute_at_most(fak
 async def test_the_objects_of_replaced_deployments_do_not_stay_in_memory(fake: FakeWorld) -> None:
     await _running(fake)
     await compare_targets(fake.process.deps)
-    (first,) = fake.process.deps.applied_objects
+    (first,) = fake.process.deps.comparisons._applied
     await fake.promote(await fake.release("9.0.0"), "uat")
     await fake.settle()
     await fake.advance(seconds=10)
     await _compared_after(fake, minutes=1)
-    assert first not in fake.process.deps.applied_objects
+    assert first not in fake.process.deps.comparisons._applied

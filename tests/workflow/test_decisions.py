@@ -378,10 +378,9 @@ async def test_promotions_into_one_target_run_one_after_the_other(fake: FakeWorl
 async def test_a_target_is_reserved_while_a_promotion_starts(fake: FakeWorld) -> None:
     await fake.environment("integration", INTEGRATION)
     promotion = await fake.promote(await fake.release("1.0.0"), "integration")
-    fake.process.deps.busy_targets["payments-integration", "payments"] = "uid-of-another"
-    await fake.settle()
-    assert fake.helm.calls == []
-    del fake.process.deps.busy_targets["payments-integration", "payments"]
+    with fake.process.deps.executions.reserve("payments-integration", "payments", "uid-of-another"):
+        await fake.settle()
+        assert fake.helm.calls == []
     await fake.advance(minutes=1)
     assert await fake.phase(promotion) == "Succeeded"
 

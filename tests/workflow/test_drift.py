@@ -288,8 +288,8 @@ async def test_a_deployment_does_not_hide_the_drift_of_other_targets(fake: FakeW
     await fake.settle()
     fake.helm.mutate = scaled()
     # Somebody is at work on another application of the environment.
-    fake.process.deps.busy_targets["ledger-uat", "ledger"] = "uid"
-    await look(fake)
+    with fake.process.deps.executions.reserve("ledger-uat", "ledger", "uid"):
+        await look(fake)
     assert (await drifted(fake, "uat"))["status"] == "True"
     changes = [c for c in fake.process.store.list(ChangeRequest) if c.spec.unauthorized is not None]
     assert [c.metadata.name for c in changes] == [RECORD]

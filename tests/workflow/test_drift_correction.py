@@ -105,8 +105,8 @@ async def test_a_freeze_delays_the_correction_and_status_says_so(fake: FakeWorld
 async def test_nothing_is_reverted_during_a_deployment(fake: FakeWorld) -> None:
     await running(fake, spec=CORRECT)
     fake.helm.mutate = scaled()
-    fake.process.deps.busy_targets["payments-integration", "payments"] = "uid"
-    await look(fake)
+    with fake.process.deps.executions.reserve("payments-integration", "payments", "uid"):
+        await look(fake)
     assert BACK not in fake.helm.calls
 
 

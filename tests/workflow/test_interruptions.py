@@ -167,12 +167,11 @@ async def test_an_execution_is_not_resumed_while_its_target_is_reserved(fake: Fa
     promotion = await fake.upgrading()
     await fake.kill()
     fake.process = fake.start()
-    fake.process.deps.busy_targets["payments-integration", "payments"] = "uid-of-another"
-    await fake.watch()
-    fake.process.listen()
-    await fake.process.settle()
-    assert (await fake.status("Promotion", promotion))["execution"]["holder"] == "operator-1"
-    del fake.process.deps.busy_targets["payments-integration", "payments"]
+    with fake.process.deps.executions.reserve("payments-integration", "payments", "uid-of-another"):
+        await fake.watch()
+        fake.process.listen()
+        await fake.process.settle()
+        assert (await fake.status("Promotion", promotion))["execution"]["holder"] == "operator-1"
     await fake.advance(minutes=1)
     assert await fake.phase(promotion) == "Succeeded"
 

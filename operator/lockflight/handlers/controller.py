@@ -218,7 +218,7 @@ def _interrupt(deps: Deps, old: AnyObject | None, new: AnyObject | None) -> None
 
 def _cancel_helm(deps: Deps, namespace: str) -> None:
     """End all Helm actions in a deleted namespace, also rollbacks. They would wait for pods until their timeout."""
-    for promotion in filter(None, map(deps.store.promotion, tuple(deps.running_promotions))):
+    for promotion in filter(None, map(deps.store.promotion, deps.executions.uids)):
         if promotion.status.plan is not None and promotion.status.plan.namespace == namespace:
             for component in promotion.status.components:
                 deps.helm.cancel(namespace, component.helm_release)

@@ -70,7 +70,7 @@ def _next_attempt(cluster: Cluster, now: datetime, longest: timedelta) -> dateti
 async def forget(deps: Deps, name: str) -> None:
     """Disconnect from a cluster whose object or credentials were deleted."""
     await deps.clusters.disconnect(name)
-    deps.cluster_tests.pop(name, None)
+    deps.last_seen.forget_cluster_test(name)
     for address in [address for address in deps.store.namespaces if cluster_of(address) == name]:
         deps.store.remove_namespace(address)
 

@@ -220,17 +220,17 @@ async def reconcile_access(deps: Deps, name: str) -> datetime | None:
     environment = _environment(deps, namespace)
     objects, cluster = await read_target_rbac(deps, name), await read_cluster_rbac(deps, cluster_of(name))
     inputs = _inputs(deps, namespace, cluster)
-    if environment is not None and inputs and are_identical(inputs, deps.access_inputs.pop(name, ())):
-        deps.access_inputs[name] = inputs
+    if environment is not None and inputs and are_identical(inputs, deps.checked.take_access(name)):
+        deps.checked.record_access(name, inputs)
         return deps.clock.now() + _interval(environment)
     declared_bindings, widen, next_check = await _declared_bindings(deps, environment)
     changes = grant_changes(objects, declared_bindings, widen=widen)
     await _apply(deps, namespace, changes, objects)
-    deps.access_holders.pop(name, None)
+    deps.rbac.invalidate_holders(name)
     if environment is None:
         return None
     if changes != GrantChanges():
-        deps.all_namespaced_rbac = None
+        deps.rbac.invalidate_hub_namespaces()
         objects = await deps.target.rbac(name)
     watched = HIGHEST_LEVEL[environment.spec.tier] is not AccessLevel.ADMIN
     if watched or declared_bindings or any(row.namespace == name for row in environment.status.access):
@@ -254,7 +254,7 @@ async def reconcile_access(deps: Deps, name: str) -> datetime | None:
         and next_check is None
         and not required_rule_approvals(effective_environment(deps, environment))
     ):
-        deps.access_inputs[name] = inputs
+        deps.checked.record_access(name, inputs)
     return min(filter(None, (next_check, deps.clock.now() + _interval(environment))))
 
 
@@ -266,12 +266,12 @@ def _inputs(deps: Deps, namespace: TargetNamespace, cluster: object) -> tuple[ob
     """Everything that the check depends on, if the RBAC objects of all namespaces are known; otherwise empty."""
     if cluster_of(namespace.name):
         return ()
-    stack, rbac = namespace.labels[STACK_LABEL], deps.all_namespaced_rbac
+    stack, rbac = namespace.labels[STACK_LABEL], deps.rbac.last_of_hub_namespaces
     if rbac is None:
         return ()
     environments = deps.store.list_cached(Environment, deps.options.root_namespace, stack)
     changes = changes_with_access(deps, stack, namespace.labels.get(ENVIRONMENT_LABEL, ""))
-    return (rbac[1], cluster, *environments, namespace, *changes)
+    return (rbac, cluster, *environments, namespace, *changes)
 
 
 def _environment(deps: Deps, namespace: TargetNamespace) -> Environment | None:

@@ -62,9 +62,9 @@ async def set_promotable_condition(
     previous = find(release.status.conditions, reasons.PROMOTABLE)
     rules = sorted((e.metadata.uid, e.metadata.generation) for e in environments.values())
     state = hash((len(release.status.evidence), len(release.status.images), *rules))
-    changed = deps.promotable_inputs.get(uid, state) != state
+    changed = deps.checked.promotable_changed(uid, state)
     if previous is not None and not changed:
-        deps.promotable_inputs[uid] = state
+        deps.checked.record_promotable(uid, state)
         return release
     created = release.metadata.creation_timestamp
     young = created is not None and now - created < _NEW_RELEASE_AGE
@@ -102,7 +102,7 @@ async def set_promotable_condition(
     )
     status = release.status.with_fields(obstacles=obstacles, conditions=merge(release.status.conditions, [promotable]))
     written = await write_status(deps, release, status, guarded=True)
-    deps.promotable_inputs[uid] = hash((len(release.status.evidence), len(release.status.images), *rules))
+    deps.checked.record_promotable(uid, hash((len(release.status.evidence), len(release.status.images), *rules)))
     if obstacles and (previous is None or previous.message != promotable.message):
         deps.events.emit(written, Severity.WARNING, promotable.reason, promotable.message)
     return written

@@ -240,7 +240,7 @@ def _promotions_on_hold(deps: Deps, freeze: FreezeWindow) -> tuple[str, ...]:
 
 async def _abort_running(deps: Deps, freeze: FreezeWindow, now: datetime) -> None:
     """Abort running promotions to which the freeze applies. Rollbacks continue."""
-    for promotion in filter(None, map(deps.store.promotion, tuple(deps.running_promotions))):
+    for promotion in filter(None, map(deps.store.promotion, deps.executions.uids)):
         elsewhere = _bound_namespace(deps, freeze) not in (None, promotion.metadata.namespace)
         if elsewhere or promotion.spec.action is Action.ROLLBACK:
             continue

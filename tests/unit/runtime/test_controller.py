@@ -12,7 +12,6 @@ from lockflight.handlers.controller import Enqueuer, reconcile
 from lockflight.handlers.watch import Intake
 from lockflight.work_queue import WorkQueue
 from lockflight.workflow.audit.trail import AuditTrail
-from lockflight.workflow.runtime.deps import RunningPromotion
 from lockflight.workflow.runtime.keys import Key, key_of
 from lockflight.workflow.runtime.store import LiveStore
 from tests.fakes import (
@@ -122,18 +121,18 @@ async def test_unfinished_objects_are_queued_at_startup(scene: Scene) -> None:
 async def test_an_abort_interrupts_the_running_execution(scene: Scene, news: dict[str, bool]) -> None:
     scene.saw(promotion(phase="Deploying", version=1))
     scene.listen()
-    running = scene.deps.running_promotions["uid-p1"] = RunningPromotion()
-    scene.saw(promotion(phase="Deploying", version=2))
-    assert not running.aborted.is_set()
-    scene.saw(promotion(phase="Deploying", version=3, **news))
+    with scene.deps.executions.executing("uid-p1") as running:
+        scene.saw(promotion(phase="Deploying", version=2))
+        assert not running.aborted.is_set()
+        scene.saw(promotion(phase="Deploying", version=3, **news))
     assert running.aborted.is_set()
 
 
 async def test_a_deleted_promotion_interrupts_its_execution(scene: Scene) -> None:
     scene.saw(promotion(phase="Deploying", version=1))
     scene.listen()
-    running = scene.deps.running_promotions["uid-p1"] = RunningPromotion()
-    scene.intake.on_delete("Promotion", promotion(version=2))
+    with scene.deps.executions.executing("uid-p1") as running:
+        scene.intake.on_delete("Promotion", promotion(version=2))
     assert running.aborted.is_set()
 
 

@@ -39,13 +39,13 @@ def problem_with_cluster(deps: Deps, environment: Environment) -> PlanProblem | 
 
 def last_result(deps: Deps, cluster: str) -> AdmissionStatus | None:
     """The last result for a cluster; None before the first test."""
-    test = deps.cluster_tests.get(cluster)
+    test = deps.last_seen.cluster_test(cluster)
     return joined(test.policies, *test.namespaces.values()) if test is not None else None
 
 
 async def check_regularly(deps: Deps, cluster: str) -> None:
     """Test the policies of a cluster if the last test is older than a minute. Never raises PortError."""
-    last_test, now = deps.cluster_tests.get(cluster), deps.clock.now()
+    last_test, now = deps.last_seen.cluster_test(cluster), deps.clock.now()
     if last_test is not None and now - last_test.at < (_AFTER_FAILURE if _failed(deps, cluster) else _INTERVAL):
         return
     before = last_test.namespaces if last_test is not None else {}
@@ -57,7 +57,7 @@ async def check_regularly(deps: Deps, cluster: str) -> None:
     )
     tested = dict(zip(guarded, probed, strict=False))
     kept_results = {name: result for name, result in before.items() if name in guarded and name not in tested}
-    deps.cluster_tests[cluster] = ClusterTest(policies, now, kept_results | tested)
+    deps.last_seen.record_cluster_test(cluster, ClusterTest(policies, now, kept_results | tested))
 
 
 async def check_target(deps: Deps, namespace: TargetNamespace, *, guarded: bool) -> AdmissionStatus:

@@ -6,8 +6,6 @@ Cached reads are good enough to show status and to wait. Before anything irrever
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from datetime import timedelta
-from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
@@ -64,8 +62,6 @@ from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, Key
 
-_CACHE_FOR: Final = timedelta(seconds=30)
-
 
 async def read_data_classes(deps: Deps, target: str, plan: Plan, *, fresh: bool) -> Mapping[Ref, str] | PlanProblem:
     """The data class labels of the objects that the plan uses, cached for 30 seconds unless ``fresh``."""
@@ -73,12 +69,10 @@ async def read_data_classes(deps: Deps, target: str, plan: Plan, *, fresh: bool)
     if not refs:
         return {}
     now = deps.clock.now()
-    cached = deps.data_classes.get((target, refs))
-    if cached is not None and not fresh and now - cached[0] < _CACHE_FOR:
-        return cached[1]
-    labels = await _read_data_class_labels(deps, target, refs)
-    deps.data_classes = {key: entry for key, entry in deps.data_classes.items() if now - entry[0] < _CACHE_FOR}
-    deps.data_classes[target, refs] = (now, labels)
+    labels = None if fresh else deps.last_seen.data_classes(target, refs, now)
+    if labels is None:
+        labels = await _read_data_class_labels(deps, target, refs)
+        deps.last_seen.record_data_classes(target, refs, labels, now)
     return labels
 
 
@@ -419,7 +413,7 @@ async def _compare_with_live(
     drift = await live_objects.compare_target(deps, environment, effective, application, revisions)
     if not isinstance(drift, Drift) or drift.digest:
         # The next drift check then updates the status of the environment.
-        deps.drift_checks.pop(environment.target_key(application), None)
+        deps.drift.invalidate(environment.target_key(application))
     return drift
 
 

@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
+from functools import partial
 from itertools import islice
 from typing import Any, Final
 
@@ -125,7 +126,6 @@ def changes_with_access(deps: Deps, stack: str, environment: str) -> tuple[Chang
 # Service accounts with cluster-wide permissions, such as those of other operators.
 
 
-_CACHE_FOR: Final = timedelta(seconds=30)
 _FEW_TARGETS: Final = 16
 
 
@@ -177,15 +177,8 @@ def stack_namespaces(deps: Deps, stack: str) -> frozenset[str]:
 
 async def read_cluster_rbac(deps: Deps, cluster: str = "", *, fresh: bool = False) -> Sequence[Mapping[str, Any]]:
     """ClusterRoles and ClusterRoleBindings, by default of the hub, cached for 30 seconds unless ``fresh``."""
-    if fresh:
-        deps.cluster_rbac[cluster] = (deps.clock.now(), await deps.target.rbac(address_of(cluster, "") or None))
-        return deps.cluster_rbac[cluster][1]
-    async with deps.reading_rbac[cluster]:
-        # Whoever asks at the same time gets the same answer.
-        now, cached = deps.clock.now(), deps.cluster_rbac.get(cluster)
-        if cached is None or now - cached[0] >= _CACHE_FOR:
-            cached = deps.cluster_rbac[cluster] = (now, await deps.target.rbac(address_of(cluster, "") or None))
-        return cached[1]
+    read = partial(deps.target.rbac, address_of(cluster, "") or None)
+    return await deps.rbac.of_cluster(cluster, deps.clock.now, read, fresh=fresh)
 
 
 async def read_target_rbac(deps: Deps, namespace: str) -> Sequence[Mapping[str, Any]]:
@@ -198,23 +191,14 @@ async def read_target_rbac(deps: Deps, namespace: str) -> Sequence[Mapping[str, 
     )
     if cluster_of(namespace) or next(islice(on_hub, _FEW_TARGETS, None), None) is None:
         return await deps.target.rbac(namespace)
-    async with deps.reading_rbac[""]:
-        now, cached = deps.clock.now(), deps.all_namespaced_rbac
-        if cached is None or now - cached[0] >= _CACHE_FOR:
-            cached = deps.all_namespaced_rbac = (now, await deps.target.rbac_by_namespace())
-    return cached[1].get(namespace, ())
+    by_namespace = await deps.rbac.of_hub_namespaces(deps.clock.now, deps.target.rbac_by_namespace)
+    return by_namespace.get(namespace, ())
 
 
 async def _read_namespace_rbac(deps: Deps, name: str, *, fresh: bool) -> Sequence[Mapping[str, Any]]:
-    now, cached = deps.clock.now(), deps.namespace_rbac.get(name)
-    if cached is None or fresh or now - cached[0] >= _CACHE_FOR:
-        cached = (now, await deps.target.rbac(name))
-        kept_entries = {key: entry for key, entry in deps.namespace_rbac.items() if now - entry[0] < _CACHE_FOR}
-        deps.namespace_rbac = {**kept_entries, name: cached}
-    return cached[1]
+    return await deps.rbac.of_namespace(name, deps.clock.now(), partial(deps.target.rbac, name), fresh=fresh)
 
 
-_SHOWN_FOR: Final = timedelta(seconds=30)
 _ALL_AUTHENTICATED: Final = "system:authenticated"
 
 
@@ -234,9 +218,10 @@ async def read_access_holders(
     deps: Deps, namespaces: Mapping[str, str], *, fresh: bool
 ) -> Mapping[str, tuple[Holding, ...]]:
     """Who has which access in each of ``namespaces``, by the keys of that mapping. Raises PortError."""
-    now, missing = deps.clock.now(), [ns for ns in namespaces.values() if fresh or not _is_cached(deps, ns)]
+    now = deps.clock.now()
     # Copied first: while this waits for the API server, another call may drop expired entries.
-    cached = {ns: deps.access_holders[ns] for ns in namespaces.values() if ns not in missing}
+    known = {ns: held for ns in namespaces.values() if not fresh and (held := deps.rbac.holders(ns, now)) is not None}
+    missing = [ns for ns in namespaces.values() if ns not in known]
     if missing:
         clusters = tuple(dict.fromkeys(map(cluster_of, missing)))
         cluster_rbac, namespace_rbac = await asyncio.gather(
@@ -244,19 +229,13 @@ async def read_access_holders(
             asyncio.gather(*(deps.target.rbac(ns) for ns in missing)),
         )
         of_cluster = dict(zip(clusters, cluster_rbac, strict=True))
-        kept_entries = {name: entry for name, entry in deps.access_holders.items() if now - entry[0] < _SHOWN_FOR}
         read = {
-            ns: (now, holdings(objects, of_cluster[cluster_of(ns)]))
+            ns: holdings(objects, of_cluster[cluster_of(ns)])
             for ns, objects in zip(missing, namespace_rbac, strict=True)
         }
-        deps.access_holders = kept_entries | read
-        cached |= read
-    return {name: cached[ns][1] for name, ns in namespaces.items()}
-
-
-def _is_cached(deps: Deps, namespace: str) -> bool:
-    entry = deps.access_holders.get(namespace)
-    return entry is not None and deps.clock.now() - entry[0] < _SHOWN_FOR
+        deps.rbac.record_holders(read, now)
+        known |= read
+    return {name: known[ns] for name, ns in namespaces.items()}
 
 
 async def _build_ladder(

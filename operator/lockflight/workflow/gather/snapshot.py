@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, fields, replace
 from datetime import datetime
-from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
@@ -368,9 +367,6 @@ def _application(store: Store, change: ChangeRequest) -> str | None:
     return release.spec.application if release else None
 
 
-_MOST_KEPT: Final = 4096
-
-
 class _ExpectedRights(Rights):
     """The last answers. Whoever was not asked about yet, such as a new approver, is expected to hold the role."""
 
@@ -382,11 +378,7 @@ class _ExpectedRights(Rights):
 
 def remember_snapshot(deps: Deps, snapshot: Snapshot) -> None:
     """Keep what was read for a promotion that goes on waiting."""
-    uid = snapshot.promotion.metadata.uid
-    deps.last_snapshots[uid] = snapshot
-    deps.last_snapshots.move_to_end(uid)
-    while len(deps.last_snapshots) > _MOST_KEPT:
-        deps.last_snapshots.popitem(last=False)
+    deps.last_seen.record_snapshot(snapshot)
 
 
 def expected_snapshot(deps: Deps, promotion: Promotion) -> Snapshot | None:
@@ -394,7 +386,7 @@ def expected_snapshot(deps: Deps, promotion: Promotion) -> Snapshot | None:
 
     Never start or end anything because of it.
     """
-    last_snapshot = deps.last_snapshots.pop(promotion.metadata.uid, None)
+    last_snapshot = deps.last_seen.take_snapshot(promotion.metadata.uid)
     if last_snapshot is None:
         return None
     return _as_last_read(build_snapshot(deps, cached_objects(deps, promotion)), last_snapshot)

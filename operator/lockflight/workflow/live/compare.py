@@ -122,12 +122,11 @@ async def keep_comparing(deps: Deps) -> None:
     remaining: list[Key] = []
     pause = COMPARE_INTERVAL / max(1, len(_environments_to_compare(deps)))
     while True:
-        await deps.sleep_unless(deps.comparison_requested, pause)
+        await deps.sleep_unless(deps.comparisons.requested, pause)
         if deps.deployment_slots.crowded:
-            await deps.sleep_unless(deps.comparison_requested, pause)
-        deps.comparison_requested.clear()
-        while deps.compare_first:
-            await _compare_namespace(deps, deps.compare_first.popitem()[1])
+            await deps.sleep_unless(deps.comparisons.requested, pause)
+        for namespace in deps.comparisons.take_requests():
+            await _compare_namespace(deps, namespace)
         if not remaining:
             environments = _environments_to_compare(deps)
             _forget_replaced_deployments(deps, environments)
@@ -140,8 +139,7 @@ async def keep_comparing(deps: Deps) -> None:
 
 def compare_soon(deps: Deps, namespace: TargetNamespace) -> None:
     """Look for drift in a namespace without waiting for its turn, because somebody had break-glass access."""
-    deps.compare_first[namespace.name] = namespace
-    deps.comparison_requested.set()
+    deps.comparisons.request(namespace)
 
 
 async def _compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
@@ -152,13 +150,13 @@ async def _compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
         return
     for row in environment.status.targets:
         if row.namespace == namespace.name:
-            deps.drift_checks.pop(environment.in_cluster_of(row).target_key(row.application), None)
+            deps.drift.invalidate(environment.in_cluster_of(row).target_key(row.application))
     await _compare_safely(deps, environment)
 
 
 def _forget_replaced_deployments(deps: Deps, environments: Sequence[Environment]) -> None:
     running = {(row.promotion_uid, row.namespace) for each in environments for row in each.status.targets}
-    deps.applied_objects = {key: objects for key, objects in deps.applied_objects.items() if key in running}
+    deps.comparisons.keep_only(running)
 
 
 async def compare_targets(deps: Deps) -> None:
@@ -208,7 +206,7 @@ async def _compare_environment(deps: Deps, environment: Environment, compared: _
         for row in free:
             if (found := compared.get((row.namespace, row.application, row.promotion_uid))) is not None:
                 differences, live[row.namespace, row.application] = found
-                deps.live_differences[environment.in_cluster_of(row).target_key(row.application)] = differences
+                deps.drift.record_differences(environment.in_cluster_of(row).target_key(row.application), differences)
                 differing.append((row, differences))
         environment = await _write_condition(deps, environment, _describe_targets(deps, environment))
     environment = await check_and_revert_drift(deps, environment, effective, free, live)
@@ -230,7 +228,7 @@ def _free_targets(deps: Deps, environment: Environment) -> list[TargetStatus]:
     return [
         row
         for row in environment.status.targets
-        if (row.namespace, row.application) not in deps.busy_targets
+        if not deps.executions.is_reserved(row.namespace, row.application)
         and running.get((row.namespace, row.application)) == row.promotion_uid
         and not removal_has_begun(
             row, promotions_in(environment.in_cluster_of(row), removals), environment.metadata.name
@@ -243,7 +241,7 @@ async def _compare_targets(deps: Deps, environment: Environment, compared: _Comp
     effective = effective_environment(deps, environment)
     for row in _free_targets(deps, environment):
         key = (row.namespace, row.application, row.promotion_uid)
-        if key in compared or (row.namespace, row.application) in deps.busy_targets:
+        if key in compared or deps.executions.is_reserved(row.namespace, row.application):
             continue
         try:
             found = await _compare_target(deps, environment.in_cluster_of(row), effective, row)
@@ -251,7 +249,7 @@ async def _compare_targets(deps: Deps, environment: Environment, compared: _Comp
             # Compare the others, and look for drift with what Helm's storage still has.
             log.warning("could not compare a target", name=row.application, problem=str(problem))
             continue
-        if (row.namespace, row.application) not in deps.busy_targets:
+        if not deps.executions.is_reserved(row.namespace, row.application):
             compared[key] = found
     # Comparing takes long if there are many targets, and promotions that end meanwhile change the status.
     latest = deps.store.get(Environment, environment.metadata.namespace, environment.metadata.name)
@@ -262,7 +260,7 @@ def _describe_targets(deps: Deps, environment: Environment) -> Sequence[str]:
     """One message per target that differs. A target that is being deployed counts as it was last compared."""
     last_results = {
         environment.describe_target(row): (
-            deps.live_differences.get(environment.in_cluster_of(row).target_key(row.application), ())
+            deps.drift.differences(environment.in_cluster_of(row).target_key(row.application))
         )
         for row in environment.status.targets
     }
@@ -278,14 +276,12 @@ async def _compare_target(
         # The promotion was pruned, so its revisions are unknown.
         return (), {}
     promotion = promotion_in(environment, promotion)
-    key = (row.promotion_uid, row.namespace)
-    if key not in deps.applied_objects:
-        revisions = {c.helm_release: c.revision for c in promotion.status.components if c.revision}
-        deps.applied_objects[key] = await _recorded_manifests(deps, row.namespace, revisions)
-    read = await _read_live(deps, row.namespace, deps.applied_objects[key])
-    differences = compare_with_manifests(
-        deps.applied_objects[key], read.objects, read.pods, _allowed_sidecars(effective)
+    revisions = {c.helm_release: c.revision for c in promotion.status.components if c.revision}
+    applied = await deps.comparisons.applied(
+        row.promotion_uid, row.namespace, lambda: _recorded_manifests(deps, row.namespace, revisions)
     )
+    read = await _read_live(deps, row.namespace, applied)
+    differences = compare_with_manifests(applied, read.objects, read.pods, _allowed_sidecars(effective))
     return (*differences, *break_glass_writes(read.objects)), read.objects
 
 
@@ -320,8 +316,7 @@ async def configuration_pending(
     uid, generation = environment.metadata.uid, environment.metadata.generation
     base = effective.baseline.metadata.generation if effective.baseline is not None else 0
     now = generation, base, tuple(sorted((row.application, row.namespace, row.plan_digest) for row in rows))
-    before = deps.configuration_inputs.get(uid)
-    deps.configuration_inputs[uid] = now
+    before = deps.checked.swap_configuration(uid, now)
     if before is None:
         # After a restart, the condition in status still applies if spec and plans are the same.
         is_current = environment.status.observed_generation == generation and _plan_digests(rows) == _plan_digests(
@@ -345,12 +340,8 @@ async def refresh_configuration_pending(
     Returns the environment as it was written. Raises PortError.
     """
     uid, now = environment.metadata.uid, deps.clock.now()
-    if (
-        not effective.spec.values_from
-        or now - deps.value_sources_read_at.get(uid, now - SOURCES_INTERVAL) < SOURCES_INTERVAL
-    ):
+    if not effective.spec.values_from or not deps.checked.start_reading_sources(uid, now, SOURCES_INTERVAL):
         return environment
-    deps.value_sources_read_at[uid] = now
     pending = await _configuration_condition(deps, environment, effective, environment.status.targets)
     before = find(environment.status.conditions, pending.type)
     if before is not None and (before.status, before.message) == (pending.status, pending.message):

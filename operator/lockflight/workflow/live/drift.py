@@ -48,20 +48,20 @@ async def check_and_revert_drift(
         selected = environment.in_cluster_of(row)
         if _is_due(deps, selected, effective, row):
             drift = await _find_drift(deps, selected, effective, row, live.get((row.namespace, row.application), {}))
-            deps.drift_checks[selected.target_key(row.application)] = DriftCheck(
-                deps.clock.now(), row.promotion_uid, drift
+            deps.drift.record_check(
+                selected.target_key(row.application), DriftCheck(deps.clock.now(), row.promotion_uid, drift)
             )
     environment = await _write_drift(deps, environment, _drift_statuses(deps, environment, effective), enabled=True)
     for row in free:
         selected = environment.in_cluster_of(row)
-        last_check = deps.drift_checks.get(selected.target_key(row.application))
+        last_check = deps.drift.last_check(selected.target_key(row.application))
         if last_check is not None and isinstance(last_check.drift, Drift) and last_check.drift.digest:
             environment = await revert_drift(deps, selected, effective, row, last_check.drift)
     return environment
 
 
 def _is_due(deps: Deps, environment: Environment, effective: EffectiveEnvironment, row: TargetStatus) -> bool:
-    last_check = deps.drift_checks.get(environment.target_key(row.application))
+    last_check = deps.drift.last_check(environment.target_key(row.application))
     if last_check is None or last_check.promotion_uid != row.promotion_uid:
         return True
     unsettled = isinstance(last_check.drift, PlanProblem) or bool(last_check.drift.digest)
@@ -72,7 +72,7 @@ def _drift_statuses(deps: Deps, environment: Environment, effective: EffectiveEn
     rows: list[DriftStatus] = []
     for target in environment.status.targets:
         selected = environment.in_cluster_of(target)
-        last_check = deps.drift_checks.get(selected.target_key(target.application))
+        last_check = deps.drift.last_check(selected.target_key(target.application))
         previous_row = selected.drift_of(target.application)
         if (
             previous_row is not None
@@ -216,13 +216,13 @@ async def record_differences(
     A change that was undone and made again is a new finding. Raises PortError; call it again then.
     """
     target = environment.target_key(application)
-    recorded = deps.unauthorized_findings.get(target)
+    recorded = deps.drift.findings(target)
     if recorded is None:
         # After a restart, continue with the open findings in the records.
         recorded = _recorded_findings(deps, environment, application)
     since = f"since {deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
     present = {finding: recorded.get(finding, since) for finding in map(finding_of, differences)}
-    deps.unauthorized_findings[target] = present
+    deps.drift.record_findings(target, present)
     rows = [Finding(f.object, f.what, f.by, revision) for f, revision in present.items()]
     await record_findings(deps, environment, application, rows)
     row = environment.target_of(application)
@@ -274,7 +274,7 @@ def unreported_drift(
     deps: Deps, environment: Environment, application: str, reported: Iterable[Difference]
 ) -> Sequence[Difference]:
     """The drift that was last found in a target, without the fields that are in ``reported``."""
-    last_check = deps.drift_checks.get(environment.target_key(application))
+    last_check = deps.drift.last_check(environment.target_key(application))
     if last_check is None or isinstance(last_check.drift, PlanProblem):
         return ()
     fields = {(each.ref, each.path) for each in reported if not each.pod}
@@ -283,7 +283,7 @@ def unreported_drift(
 
 def was_compared(deps: Deps, environment: Environment, target: TargetStatus) -> bool:
     """Whether this process has completely compared what runs there now."""
-    last_check = deps.drift_checks.get(environment.target_key(target.application))
+    last_check = deps.drift.last_check(environment.target_key(target.application))
     return (
         last_check is not None
         and isinstance(last_check.drift, Drift)

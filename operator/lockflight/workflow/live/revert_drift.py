@@ -75,20 +75,17 @@ async def revert_drift(
 @asynccontextmanager
 async def _exclusive_target(deps: Deps, environment: Environment, target: TargetStatus) -> AsyncIterator[bool]:
     """Reserve the target. Yields False if something else starts or executes there."""
-    holder, target_key = f"drift {environment.metadata.uid}", (target.namespace, target.application)
     stack, name = environment.metadata.namespace, environment.metadata.name
     executing = any(
         component.helm_release.startswith(f"{target.application}-")
         for promotion in deps.store.by_index(Promotion, Index.EXECUTING_IN, stack, name)
         for component in promotion.status.components
     )
-    if executing or deps.busy_targets.setdefault(target_key, holder) != holder:
+    if executing:
         yield False
         return
-    try:
-        yield True
-    finally:
-        del deps.busy_targets[target_key]
+    with deps.executions.reserve(target.namespace, target.application, f"drift {environment.metadata.uid}") as reserved:
+        yield reserved
 
 
 async def _revert_if_allowed(
@@ -152,7 +149,7 @@ async def _revert_if_allowed(
         environment=environment.metadata.name,
         result="Failed" if problems else "Succeeded",
     )
-    deps.drift_checks.pop(environment.target_key(target.application), None)
+    deps.drift.invalidate(environment.target_key(target.application))
     if problems:
         message = f"could not be reverted: {'; '.join(problems)}"
     else:

@@ -109,15 +109,15 @@ async def reconcile_guard_changes(deps: Deps, name: str) -> None:
     """Record changes that weakened the guard of a target namespace, then clear their annotation. Raises PortError."""
     namespace = deps.store.namespace(name)
     if namespace is None:
-        deps.guard_states.pop(name, None)
+        deps.last_seen.forget_guard(name)
         return
-    before = deps.guard_states.get(name, namespace.settings)
+    before = deps.last_seen.guard(namespace)
     if namespace.guard_changed:
-        deps.guard_states[name] = await _record_annotated_changes(deps, namespace, before)
+        deps.last_seen.record_guard(name, await _record_annotated_changes(deps, namespace, before))
         return
     if before != namespace.settings and is_guarded(before):
         await _record_guard_changes(deps, namespace, before, [guard_difference(before, namespace.settings)])
-    deps.guard_states[name] = namespace.settings
+    deps.last_seen.record_guard(name, namespace.settings)
 
 
 async def _record_annotated_changes(deps: Deps, namespace: TargetNamespace, before: frozenset[str]) -> frozenset[str]:

@@ -310,7 +310,7 @@ async def _write_intent(
 
 async def _resume(deps: Deps, promotion: Promotion) -> datetime | None:
     """Continue an execution that another process or pass began, from what is in Helm's storage."""
-    if promotion.metadata.uid in deps.running_promotions:
+    if deps.executions.get(promotion.metadata.uid) is not None:
         return None
     target = _executed_target(promotion)
     async with _exclusive_target(deps, promotion, target) as exclusive:
@@ -368,7 +368,13 @@ async def _claim_execution(deps: Deps, promotion: Promotion) -> Promotion:
 
 
 async def _execute(deps: Deps, read: Gathered, promotion: Promotion, *, resumed: bool) -> datetime | None:
-    running = deps.running_promotions.setdefault(promotion.metadata.uid, RunningPromotion())
+    with deps.executions.executing(promotion.metadata.uid) as running:
+        return await _execute_running(deps, read, promotion, running, resumed=resumed)
+
+
+async def _execute_running(
+    deps: Deps, read: Gathered, promotion: Promotion, running: RunningPromotion, *, resumed: bool
+) -> datetime | None:
     if promotion.spec.abort:
         running.aborted.set()
     try:
@@ -382,8 +388,6 @@ async def _execute(deps: Deps, read: Gathered, promotion: Promotion, *, resumed:
     except CacheError as problem:
         current = deps.store.promotion(promotion.metadata.uid) or promotion
         return await _wait_to_resume(deps, current, PlanProblem(problem.reason, str(problem)))
-    finally:
-        deps.running_promotions.pop(promotion.metadata.uid, None)
 
 
 async def _report_deleted_promotion(deps: Deps, promotion: Promotion, error: GoneError) -> None:
@@ -411,7 +415,7 @@ def interrupt(deps: Deps, promotion: Promotion, aborted_by: str = "") -> None:
 
     ``aborted_by`` names what aborts it if that is not a person.
     """
-    running = deps.running_promotions.get(promotion.metadata.uid)
+    running = deps.executions.get(promotion.metadata.uid)
     if running is None:
         return
     if not running.aborted.is_set():
@@ -425,11 +429,5 @@ def interrupt(deps: Deps, promotion: Promotion, aborted_by: str = "") -> None:
 async def _exclusive_target(deps: Deps, promotion: Promotion, target: tuple[str, str]) -> AsyncIterator[bool]:
     """Reserve the target for this promotion. Yields False if another one in this process already starts or executes
     there."""
-    uid = promotion.metadata.uid
-    if deps.busy_targets.setdefault(target, uid) != uid:
-        yield False
-        return
-    try:
-        yield True
-    finally:
-        del deps.busy_targets[target]
+    with deps.executions.reserve(*target, promotion.metadata.uid) as reserved:
+        yield reserved

@@ -1,7 +1,7 @@
 """What reconcile functions get: the ports, the store, the settings, and the state of this process with its caches."""
 
 import asyncio
-from collections import OrderedDict, defaultdict
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -10,16 +10,7 @@ from secrets import token_bytes
 from typing import Any, Protocol, TypeVar
 
 from lockflight.api.common import Tier
-from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.access.rbac import Holding
 from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
-from lockflight.policy.changes.unauthorized import Finding
-from lockflight.policy.live.manifest_comparison import Difference, Drift
-from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.plan import (
-    PlanProblem,
-    Ref,
-)
 from lockflight.ports.audit import Audit
 from lockflight.ports.charts import Charts, Images, NoImages, NoSignatures, Signatures
 from lockflight.ports.clusters import Clusters, NoClusters
@@ -27,19 +18,33 @@ from lockflight.ports.helm import Helm
 from lockflight.ports.kubernetes import Admission, Hub, Target
 from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNotify, Notify
 from lockflight.workflow.runtime.caches import PlanCache, RenderCache, RevisionCache
+from lockflight.workflow.runtime.former_fields import with_former_fields
 from lockflight.workflow.runtime.slots import LONG_SECONDS, ChangeWriters, DeploymentSlots
+from lockflight.workflow.runtime.state import (
+    CheckedInputs,
+    ClusterTest,
+    Comparisons,
+    DriftCheck,
+    DriftResults,
+    Executions,
+    LastSeen,
+    RbacCache,
+    RunningPromotion,
+)
 from lockflight.workflow.runtime.store import Store
 
+__all__ = [
+    "ClusterTest",
+    "Deps",
+    "DriftCheck",
+    "Options",
+    "ReadContext",
+    "RefusedForgery",
+    "RunningPromotion",
+    "SelfTestResults",
+]
+
 T = TypeVar("T")
-
-
-@dataclass(frozen=True, slots=True)
-class DriftCheck:
-    """The result of a drift check, and when it was made."""
-
-    at: datetime
-    promotion_uid: str
-    drift: Drift | PlanProblem
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,16 +86,6 @@ class SelfTestResults:
     """Limits the forged requests that no promotion waits for."""
 
 
-@dataclass(slots=True)
-class ClusterTest:
-    """The last results of the self-test in a target cluster other than the hub."""
-
-    policies: AdmissionStatus
-    at: datetime
-    namespaces: dict[str, AdmissionStatus] = field(default_factory=dict)
-    """The results of forged writes, by the address of the guarded namespace. The one tested last is at the end."""
-
-
 def _no_policies(_: str) -> Iterable[Mapping[str, Any]]:
     return ()
 
@@ -127,22 +122,7 @@ class Options:
         return self.controllers | {f"namespace:{self.root_namespace}"}
 
 
-@dataclass(slots=True)
-class RunningPromotion:
-    """A promotion that this process is executing."""
-
-    aborted: asyncio.Event = field(default_factory=asyncio.Event)
-    helm_release: tuple[str, str] | None = None
-    """Namespace and name of the Helm release being acted on."""
-    aborted_by: str = ""
-    """What aborted it, if that was not a person."""
-
-    @property
-    def abort_message(self) -> str:
-        """The message after it was aborted."""
-        return f"aborted by {self.aborted_by}" if self.aborted_by else "aborted"
-
-
+@with_former_fields
 @dataclass(slots=True)
 class Deps:
     """Everything that a reconcile function may use.
@@ -175,50 +155,13 @@ class Deps:
     """Called before waiting for something slow, so that the work queue processes other objects meanwhile."""
     self_test: SelfTestResults = field(default_factory=SelfTestResults)
     """Written only by gather/selftest.py."""
-    last_snapshots: OrderedDict[str, Snapshot] = field(default_factory=OrderedDict)
-    """By promotion UID: what was last read for a promotion that waits. Written by gather/snapshot.py."""
-    cluster_tests: dict[str, ClusterTest] = field(default_factory=dict)
-    """By cluster, without the hub. Written only by gather/clusters.py."""
-    running_promotions: dict[str, RunningPromotion] = field(default_factory=dict)
-    """By promotion UID."""
-    applied_objects: dict[tuple[str, str], tuple[Mapping[str, Any], ...]] = field(default_factory=dict)
-    """By promotion UID and namespace: what it applied, which is compared every minute. Written by live/compare.py."""
-    unauthorized_findings: dict[tuple[str, str], dict[Finding, str]] = field(default_factory=dict)
-    """By environment UID and application: unauthorized changes, and since when. Written by live/drift.py."""
-    promotable_inputs: dict[str, int] = field(default_factory=dict)
-    """By release UID: a hash of the inputs of condition Promotable. Written by release.py."""
-    configuration_inputs: dict[str, Any] = field(default_factory=dict)
-    """By environment UID: the inputs of the last check for configuration changes. Written by live/compare.py."""
-    value_sources_read_at: dict[str, datetime] = field(default_factory=dict)
-    """By environment UID: when its ConfigMaps and Secrets were last read for that. Written by live/compare.py."""
-    live_differences: dict[tuple[str, str], tuple[Difference, ...]] = field(default_factory=dict)
-    """By environment UID and application: differences from what was applied. Written by live/compare.py."""
-    drift_checks: dict[tuple[str, str], DriftCheck] = field(default_factory=dict)
-    """By environment UID and application: the last drift check."""
-    compare_first: dict[str, TargetNamespace] = field(default_factory=dict)
-    """Namespaces to compare out of turn. Written by live/compare.py, which sets ``comparison_requested`` then."""
-    comparison_requested: asyncio.Event = field(default_factory=asyncio.Event)
-    data_classes: dict[tuple[str, tuple[Ref, ...]], tuple[datetime, Mapping[Ref, str] | PlanProblem]] = field(
-        default_factory=dict
-    )
-    """By target namespace and objects: data class labels, and when they were read. Written by gather/gatherer.py."""
-    guard_states: dict[str, frozenset[str]] = field(default_factory=dict)
-    """By target namespace: its guard and who wrote there, at the last check. Written by live/unauthorized.py."""
-    cluster_rbac: dict[str, tuple[datetime, Sequence[Mapping[str, Any]]]] = field(default_factory=dict)
-    """By cluster: ClusterRoles and ClusterRoleBindings, and when they were read. Written by gather/ladder.py."""
-    namespace_rbac: dict[str, tuple[datetime, Sequence[Mapping[str, Any]]]] = field(default_factory=dict)
-    """By namespace: its Roles and RoleBindings, and when they were read. Written by gather/ladder.py."""
-    all_namespaced_rbac: tuple[datetime, Mapping[str, Sequence[Mapping[str, Any]]]] | None = None
-    """The Roles and RoleBindings of all namespaces, and when they were read. Written by gather/ladder.py."""
-    reading_rbac: defaultdict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
-    """By cluster, so that one that does not answer holds up no other."""
-    access_inputs: dict[str, tuple[object, ...]] = field(default_factory=dict)
-    """By target namespace: the inputs of the last check that changed nothing. Written by environment.py."""
-    access_holders: dict[str, tuple[datetime, tuple[Holding, ...]]] = field(default_factory=dict)
-    """By target namespace: who has which access there, and when that was read. Written by gather/ladder.py."""
+    executions: Executions = field(default_factory=Executions)
+    comparisons: Comparisons = field(default_factory=Comparisons)
+    drift: DriftResults = field(default_factory=DriftResults)
+    rbac: RbacCache = field(default_factory=RbacCache)
+    last_seen: LastSeen = field(default_factory=LastSeen)
+    checked: CheckedInputs = field(default_factory=CheckedInputs)
     process_key: bytes = field(default_factory=partial(token_bytes, 32), repr=False)
-    busy_targets: dict[tuple[str, str], str] = field(default_factory=dict)
-    """By target namespace and application: the UID of the promotion that is starting or executing there."""
 
     async def patiently(self, action: Awaitable[T]) -> T:
         """Wait for an external system. If that takes long, the work queue processes other objects meanwhile."""

@@ -1,0 +1,344 @@
+"""The state of this process, by owner. All of it can be lost: a new process starts without it."""
+
+import asyncio
+from collections import OrderedDict, defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any, Final, TypeVar
+
+from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.access.rbac import Holding
+from lockflight.policy.access.selftest import AdmissionStatus
+from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.live.manifest_comparison import Difference, Drift
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.plan import PlanProblem, Ref
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+TargetKey = tuple[str, str]
+"""What ``Environment.target_key`` returns."""
+Objects = Sequence[Mapping[str, Any]]
+
+READ_AGAIN_AFTER: Final = timedelta(seconds=30)
+"""How long RBAC objects and data class labels are used for anything but the final evaluation of the gates."""
+_MAX_SNAPSHOTS: Final = 4096
+
+
+def _recent(entry: tuple[datetime, V] | None, now: datetime) -> V | None:
+    return entry[1] if entry is not None and now - entry[0] < READ_AGAIN_AFTER else None
+
+
+def _without_expired(entries: Mapping[K, tuple[datetime, V]], now: datetime) -> dict[K, tuple[datetime, V]]:
+    return {key: entry for key, entry in entries.items() if now - entry[0] < READ_AGAIN_AFTER}
+
+
+@dataclass(slots=True)
+class RunningPromotion:
+    """A promotion that this process is executing."""
+
+    aborted: asyncio.Event = field(default_factory=asyncio.Event)
+    helm_release: tuple[str, str] | None = None
+    """Namespace and name of the Helm release being acted on."""
+    aborted_by: str = ""
+    """What aborted it, if that was not a person."""
+
+    @property
+    def abort_message(self) -> str:
+        """The message after it was aborted."""
+        return f"aborted by {self.aborted_by}" if self.aborted_by else "aborted"
+
+
+class Executions:
+    """The promotions that this process executes, and the targets that are reserved meanwhile."""
+
+    def __init__(self) -> None:
+        self._running: dict[str, RunningPromotion] = {}
+        self._holders: dict[tuple[str, str], str] = {}
+
+    @property
+    def uids(self) -> tuple[str, ...]:
+        """The UIDs of the promotions."""
+        return tuple(self._running)
+
+    def get(self, uid: str) -> RunningPromotion | None:
+        """The promotion, if this process executes it."""
+        return self._running.get(uid)
+
+    @contextmanager
+    def executing(self, uid: str) -> Iterator[RunningPromotion]:
+        """Count the promotion as running until the end of the block."""
+        try:
+            yield self._running.setdefault(uid, RunningPromotion())
+        finally:
+            self._running.pop(uid, None)
+
+    def is_reserved(self, namespace: str, application: str) -> bool:
+        """Whether something starts or executes in the target."""
+        return (namespace, application) in self._holders
+
+    @contextmanager
+    def reserve(self, namespace: str, application: str, holder: str) -> Iterator[bool]:
+        """Reserve the target until the end of the block. Yields False if another holder has it."""
+        if self._holders.setdefault((namespace, application), holder) != holder:
+            yield False
+            return
+        try:
+            yield True
+        finally:
+            del self._holders[namespace, application]
+
+
+@dataclass(frozen=True, slots=True)
+class DriftCheck:
+    """The result of a drift check, and when it was made."""
+
+    at: datetime
+    promotion_uid: str
+    drift: Drift | PlanProblem
+
+
+class DriftResults:
+    """What the last comparison of each target with its live objects found."""
+
+    def __init__(self) -> None:
+        self._checks: dict[TargetKey, DriftCheck] = {}
+        self._differences: dict[TargetKey, tuple[Difference, ...]] = {}
+        self._findings: dict[TargetKey, dict[Finding, str]] = {}
+
+    def last_check(self, target: TargetKey) -> DriftCheck | None:
+        """The last drift check; None if there was none, or if it was invalidated."""
+        return self._checks.get(target)
+
+    def record_check(self, target: TargetKey, check: DriftCheck) -> None:
+        """Keep the result of a drift check."""
+        self._checks[target] = check
+
+    def invalidate(self, target: TargetKey) -> None:
+        """Make the next drift check due."""
+        self._checks.pop(target, None)
+
+    def differences(self, target: TargetKey) -> tuple[Difference, ...]:
+        """How the target last differed from what was applied."""
+        return self._differences.get(target, ())
+
+    def record_differences(self, target: TargetKey, differences: tuple[Difference, ...]) -> None:
+        """Keep how the target differs from what was applied."""
+        self._differences[target] = differences
+
+    def findings(self, target: TargetKey) -> Mapping[Finding, str] | None:
+        """The unauthorized changes, and since when each exists; None if this process has not looked yet."""
+        return self._findings.get(target)
+
+    def record_findings(self, target: TargetKey, findings: dict[Finding, str]) -> None:
+        """Keep the unauthorized changes that exist now."""
+        self._findings[target] = findings
+
+
+class Comparisons:
+    """The regular comparison: what it compares live objects with, and which namespaces it takes out of turn."""
+
+    def __init__(self) -> None:
+        self._applied: dict[tuple[str, str], tuple[Mapping[str, Any], ...]] = {}
+        self._urgent: dict[str, TargetNamespace] = {}
+        self.requested = asyncio.Event()
+
+    async def applied(
+        self, promotion_uid: str, namespace: str, read: Callable[[], Awaitable[tuple[Mapping[str, Any], ...]]]
+    ) -> tuple[Mapping[str, Any], ...]:
+        """The objects that a promotion applied; ``read`` is called if they are not known."""
+        objects = self._applied.get((promotion_uid, namespace))
+        if objects is None:
+            objects = self._applied[promotion_uid, namespace] = await read()
+        return objects
+
+    def keep_only(self, running: Collection[tuple[str, str]]) -> None:
+        """Forget the objects of deployments that were replaced. ``running`` has promotion UIDs and namespaces."""
+        for key in [key for key in self._applied if key not in running]:
+            del self._applied[key]
+
+    def request(self, namespace: TargetNamespace) -> None:
+        """Ask for a comparison out of turn."""
+        self._urgent[namespace.name] = namespace
+        self.requested.set()
+
+    def take_requests(self) -> Iterator[TargetNamespace]:
+        """The namespaces to compare out of turn, including those that are requested while iterating."""
+        self.requested.clear()
+        while self._urgent:
+            yield self._urgent.popitem()[1]
+
+
+class RbacCache:
+    """RBAC objects and who has which access, for 30 seconds after they were read."""
+
+    def __init__(self) -> None:
+        self._clusters: dict[str, tuple[datetime, Objects]] = {}
+        self._namespaces: dict[str, tuple[datetime, Objects]] = {}
+        self._hub: tuple[datetime, Mapping[str, Objects]] | None = None
+        self._holders: dict[str, tuple[datetime, tuple[Holding, ...]]] = {}
+        # One lock for each cluster, so that one that does not answer holds up no other.
+        self._reading: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+
+    async def of_cluster(
+        self, cluster: str, now: Callable[[], datetime], read: Callable[[], Awaitable[Objects]], *, fresh: bool
+    ) -> Objects:
+        """ClusterRoles and ClusterRoleBindings. Unless ``fresh``, whoever asks at the same time shares one request."""
+        if fresh:
+            entry = self._clusters[cluster] = (now(), await read())
+            return entry[1]
+        async with self._reading[cluster]:
+            if _recent(self._clusters.get(cluster), now()) is None:
+                self._clusters[cluster] = (now(), await read())
+            return self._clusters[cluster][1]
+
+    async def of_namespace(
+        self, namespace: str, now: datetime, read: Callable[[], Awaitable[Objects]], *, fresh: bool
+    ) -> Objects:
+        """The Roles and RoleBindings of a namespace."""
+        objects = None if fresh else _recent(self._namespaces.get(namespace), now)
+        if objects is None:
+            objects = await read()
+            self._namespaces = _without_expired(self._namespaces, now) | {namespace: (now, objects)}
+        return objects
+
+    async def of_hub_namespaces(
+        self, now: Callable[[], datetime], read: Callable[[], Awaitable[Mapping[str, Objects]]]
+    ) -> Mapping[str, Objects]:
+        """The Roles and RoleBindings of all namespaces of the hub, by namespace."""
+        async with self._reading[""]:
+            objects = _recent(self._hub, now())
+            if objects is None:
+                _, objects = self._hub = (now(), await read())
+            return objects
+
+    @property
+    def last_of_hub_namespaces(self) -> Mapping[str, Objects] | None:
+        """The last result of ``of_hub_namespaces``, however old; None if it was invalidated."""
+        return self._hub[1] if self._hub is not None else None
+
+    def invalidate_hub_namespaces(self) -> None:
+        """Call it after changing a binding."""
+        self._hub = None
+
+    def holders(self, namespace: str, now: datetime) -> tuple[Holding, ...] | None:
+        """Who has which access to a target namespace; None if that was not read recently."""
+        return _recent(self._holders.get(namespace), now)
+
+    def record_holders(self, holders: Mapping[str, tuple[Holding, ...]], now: datetime) -> None:
+        """Keep who has which access, by namespace."""
+        self._holders = _without_expired(self._holders, now) | {name: (now, held) for name, held in holders.items()}
+
+    def invalidate_holders(self, namespace: str) -> None:
+        """Call it when bindings in the namespace may have changed."""
+        self._holders.pop(namespace, None)
+
+
+@dataclass(slots=True)
+class ClusterTest:
+    """The last results of the self-test in a target cluster other than the hub."""
+
+    policies: AdmissionStatus
+    at: datetime
+    namespaces: dict[str, AdmissionStatus] = field(default_factory=dict)
+    """The results of forged writes, by the address of the guarded namespace. The one tested last is at the end."""
+
+
+DataClasses = Mapping[Ref, str] | PlanProblem
+
+
+class LastSeen:
+    """What was last read from the clusters, so that it is not read again and changes are noticed."""
+
+    def __init__(self) -> None:
+        self._snapshots: OrderedDict[str, Snapshot] = OrderedDict()
+        self._data_classes: dict[tuple[str, tuple[Ref, ...]], tuple[datetime, DataClasses]] = {}
+        self._guards: dict[str, frozenset[str]] = {}
+        self._cluster_tests: dict[str, ClusterTest] = {}
+
+    def record_snapshot(self, snapshot: Snapshot) -> None:
+        """Keep what was read for a promotion that goes on waiting."""
+        uid = snapshot.promotion.metadata.uid
+        self._snapshots[uid] = snapshot
+        self._snapshots.move_to_end(uid)
+        while len(self._snapshots) > _MAX_SNAPSHOTS:
+            self._snapshots.popitem(last=False)
+
+    def take_snapshot(self, promotion_uid: str) -> Snapshot | None:
+        """Return and forget what was read for a promotion."""
+        return self._snapshots.pop(promotion_uid, None)
+
+    def data_classes(self, namespace: str, refs: tuple[Ref, ...], now: datetime) -> DataClasses | None:
+        """The data class labels of objects in a target namespace; None if they were not read recently."""
+        return _recent(self._data_classes.get((namespace, refs)), now)
+
+    def record_data_classes(self, namespace: str, refs: tuple[Ref, ...], labels: DataClasses, now: datetime) -> None:
+        """Keep the data class labels of objects in a target namespace."""
+        self._data_classes = _without_expired(self._data_classes, now) | {(namespace, refs): (now, labels)}
+
+    def guard(self, namespace: TargetNamespace) -> frozenset[str]:
+        """The guard of a namespace and who wrote there, at the last check; as it is now before the first one."""
+        return self._guards.get(namespace.name, namespace.settings)
+
+    def record_guard(self, namespace: str, settings: frozenset[str]) -> None:
+        """Keep the state of the guard that was just checked."""
+        self._guards[namespace] = settings
+
+    def forget_guard(self, namespace: str) -> None:
+        """Call it when the namespace no longer exists."""
+        self._guards.pop(namespace, None)
+
+    def cluster_test(self, cluster: str) -> ClusterTest | None:
+        """The last self-test in a cluster other than the hub."""
+        return self._cluster_tests.get(cluster)
+
+    def record_cluster_test(self, cluster: str, test: ClusterTest) -> None:
+        """Keep the results of a self-test."""
+        self._cluster_tests[cluster] = test
+
+    def forget_cluster_test(self, cluster: str) -> None:
+        """Call it when the results no longer apply to the cluster."""
+        self._cluster_tests.pop(cluster, None)
+
+
+class CheckedInputs:
+    """The inputs with which expensive checks last ran, so that they run again only after a change."""
+
+    def __init__(self) -> None:
+        self._promotable: dict[str, int] = {}
+        self._configuration: dict[str, object] = {}
+        self._sources_read_at: dict[str, datetime] = {}
+        self._access: dict[str, tuple[object, ...]] = {}
+
+    def promotable_changed(self, release_uid: str, inputs: int) -> bool:
+        """Whether condition Promotable was computed from other inputs; False if this process has not computed it."""
+        return self._promotable.get(release_uid, inputs) != inputs
+
+    def record_promotable(self, release_uid: str, inputs: int) -> None:
+        """Keep a hash of the inputs for which condition Promotable is up to date."""
+        self._promotable[release_uid] = inputs
+
+    def swap_configuration(self, environment_uid: str, inputs: object) -> object | None:
+        """Keep the inputs of the check for configuration changes, and return those of the previous one."""
+        before = self._configuration.get(environment_uid)
+        self._configuration[environment_uid] = inputs
+        return before
+
+    def start_reading_sources(self, environment_uid: str, now: datetime, interval: timedelta) -> bool:
+        """Whether the environment's ConfigMaps and Secrets are due to be read. If so, they count as read now."""
+        read_at = self._sources_read_at.get(environment_uid)
+        if read_at is not None and now - read_at < interval:
+            return False
+        self._sources_read_at[environment_uid] = now
+        return True
+
+    def take_access(self, namespace: str) -> tuple[object, ...]:
+        """Return and forget the inputs of the last check of a namespace's access that changed nothing."""
+        return self._access.pop(namespace, ())
+
+    def record_access(self, namespace: str, inputs: tuple[object, ...]) -> None:
+        """Keep the inputs of a check that changed nothing."""
+        self._access[namespace] = inputs
