@@ -36,6 +36,14 @@ class AlreadyExistsError(ConflictError):
     """An object with this name already exists."""
 
 
+class NotServedError(UnreachableError):
+    """The API server does not serve the kind in this version."""
+
+
+class SchemaMismatchError(UnreachableError):
+    """Server-side apply cannot read the object, which the API server reports as an error of its own."""
+
+
 class UnauthenticatedError(UnreachableError):
     """The server does not accept the credentials, or no longer."""
 
@@ -384,7 +392,7 @@ def _error(status: int, headers: Mapping[str, str], text: bytes, request: str) -
     if status == 404 and is_status:
         return GoneError(message)
     if status == 404:
-        return UnreachableError(f"{request}: the API server does not know this kind: install the CRDs")
+        return NotServedError(f"{request}: the API server does not know this kind: install the CRDs")
     if status == 409:
         exists = is_status and answer.get("reason") == "AlreadyExists"
         return AlreadyExistsError(message) if exists else ConflictError(message)
@@ -392,6 +400,8 @@ def _error(status: int, headers: Mapping[str, str], text: bytes, request: str) -
         return RefusedError(message)
     if status == 401:
         return UnauthenticatedError(f"the API server refuses the credentials of Lockflight: {message}")
+    if status == 500 and message.startswith("failed to create typed "):
+        return SchemaMismatchError(message)
     retry_after = headers.get("Retry-After")
     seconds = float(retry_after) if retry_after and retry_after.isdigit() else None
     return _BusyError(message, seconds, accepted=status != 429)

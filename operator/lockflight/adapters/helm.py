@@ -309,7 +309,7 @@ class HelmCli:
                 # Another action may be the cause, so this one is repeated in a process of its own.
                 own_revision = await self._fail_pending_revision(namespace, helm_release, own)
                 own = replace(own, before=max(own.before, own_revision))
-                result = await self._run(namespace, argv, timeout, separate_process=True)
+                result = await self._run(namespace, argv, timeout, separate_process=True, approve=approve)
         except asyncio.CancelledError:
             await finish_despite_cancellation(self._fail_pending_revision(namespace, helm_release, own))
             raise

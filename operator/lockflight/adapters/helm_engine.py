@@ -63,39 +63,43 @@ class HelmCommands:
         separate_process: bool = False,
         listed_version: str = "",
         approve: Approve | None = None,
+        engine_args: Sequence[str] = (),
     ) -> Finished:
         """Run a command that has access to the cluster. ``before`` is called right before Helm begins.
 
         ``approve``: see ``HelmEngine.run``. For the helm program, its post-renderer does the same.
 
-        ``seen``: see ``HelmEngine.run``.
+        ``listed_version``: see ``HelmEngine.run``.
 
-        ``alone``: in a process of its own, after it was interrupted together with others.
+        ``separate_process``: in a process of its own, after it was interrupted together with others.
+
+        ``engine_args``: further arguments that the helm program does not have.
         """
-        memory = None
-        if self._cluster is not None:
+        if self._cluster is not None and self._engine is not None:
             limit = await self._memory.limit()
-            memory = limit + _FOR_ACTIONS if limit else None
+            engine = self._cluster
+            if separate_process:
+                engine = HelmEngine(self._engine, self._environment.cluster(), self._environment.scratch)
             try:
-                if not separate_process:
-                    return await self._cluster.run(
-                        args,
-                        seconds=seconds,
-                        before=before,
-                        memory=memory,
-                        listed_version=listed_version,
-                        approve=approve,
-                    )
+                return await engine.run(
+                    [*args, *engine_args],
+                    seconds=seconds,
+                    before=before,
+                    memory=limit + _FOR_ACTIONS if limit else None,
+                    listed_version=listed_version,
+                    approve=approve,
+                )
             except EngineError as problem:
                 self._use_program_from_now_on(str(problem))
-                memory = None
+            finally:
+                if separate_process:
+                    await finish_despite_cancellation(engine.close())
         return await run(
             stopped_with_parent([self._helm, *args]),
             env=self._environment.cluster(),
             cwd=self._environment.scratch,
             seconds=seconds,
             before=before,
-            memory=memory,
         )
 
     async def render(self, args: Sequence[str], *, folder: Path, seconds: float, max_out: int) -> Finished:

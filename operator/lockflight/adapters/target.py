@@ -6,9 +6,18 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Any, Final
 
-from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, items_of, path_of
+from lockflight.adapters.api_client import (
+    MERGE_PATCH,
+    AlreadyExistsError,
+    KubeClient,
+    SchemaMismatchError,
+    items_of,
+    path_of,
+)
+from lockflight.adapters.api_resources import ApiResource, ApiResources
 from lockflight.api.common import GROUP, format_duration
 from lockflight.api.schema import METADATA, METADATA_LIST
 from lockflight.policy.terms.plan import Ref, deployer_user
@@ -27,8 +36,7 @@ class LiveObjects:
 
     def __init__(self, client: KubeClient) -> None:
         self._client = client
-        self._places: dict[tuple[str, str], tuple[str, bool]] = {}
-        """By API version and kind: the resource, and whether it is namespaced."""
+        self._resources = ApiResources(client)
 
     async def read(self, namespace: str, refs_to_read: Sequence[Ref], *, pods: bool) -> Live:
         """Read objects and, with ``pods``, all pods. Raises PortError; RefusedError if permissions are missing."""
@@ -43,35 +51,42 @@ class LiveObjects:
 
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         """Dry run of a server-side apply with Helm's field manager. Raises PortError; GoneError for an unknown kind."""
-        api_version, kind = str(obj.get("apiVersion", "")), str(obj.get("kind", ""))
-        path = await self._resource_path(namespace, api_version, kind)
-        if path is None:
-            msg = f"the API server has no kind {kind} in {api_version}"
-            raise GoneError(msg)
-        return await self._client.write(
-            "PATCH",
-            f"{path}{path_of(str(obj['metadata']['name']))}",
-            obj,
-            query={"dryRun": "All", "fieldManager": HELM, "force": "true"},
-            # JSON is YAML.
-            content_type="application/apply-patch+yaml",
-            impersonate=deployer_user(namespace),
-        )
+
+        async def send(resource: ApiResource) -> Mapping[str, Any]:
+            patch = partial(
+                self._client.write,
+                "PATCH",
+                resource.path(namespace, str(obj["metadata"]["name"])),
+                {**obj, "apiVersion": resource.api_version},
+                impersonate=deployer_user(namespace),
+            )
+            query = {"dryRun": "All", "fieldManager": HELM}
+            try:
+                # JSON is YAML.
+                return await patch(query={**query, "force": "true"}, content_type="application/apply-patch+yaml")
+            except SchemaMismatchError:
+                # Such as a variable that is listed twice. The Helm engine applies these objects as a patch, too.
+                return await patch(query={**query, "fieldValidation": "Ignore"}, content_type=MERGE_PATCH)
+
+        return await self._resources.request(str(obj.get("apiVersion", "")), str(obj.get("kind", "")), send)
 
     async def own_fields(
         self, namespace: str, obj: Mapping[str, Any], managed_fields: Sequence[Mapping[str, Any]]
     ) -> None:
         """Replace managedFields of the object. Raises PortError; ConflictError if it has changed since it was read."""
         meta = obj["metadata"]
-        path = await self._resource_path(namespace, str(obj["apiVersion"]), str(obj["kind"]))
         patch = {"resourceVersion": meta["resourceVersion"], "managedFields": list(managed_fields)}
-        await self._client.write(
-            "PATCH",
-            f"{path}{path_of(str(meta['name']))}",
-            {"metadata": patch},
-            query={"fieldManager": HELM},
-            content_type=MERGE_PATCH,
-            impersonate=deployer_user(namespace),
+        await self._resources.request(
+            str(obj["apiVersion"]),
+            str(obj["kind"]),
+            lambda resource: self._client.write(
+                "PATCH",
+                resource.path(namespace, str(meta["name"])),
+                {"metadata": patch},
+                query={"fieldManager": HELM},
+                content_type=MERGE_PATCH,
+                impersonate=deployer_user(namespace),
+            ),
         )
 
     async def metadata(self, namespace: str, refs_to_read: Sequence[Ref]) -> Mapping[Ref, Mapping[str, Any]]:
@@ -80,52 +95,35 @@ class LiveObjects:
         for ref in refs_to_read:
             kinds[ref.api_version, ref.kind].append(ref)
         by_kind = await asyncio.gather(
-            *(self._read_kind(namespace, *kind, refs, partial=True) for kind, refs in kinds.items())
+            *(self._read_kind(namespace, *kind, refs, only_metadata=True) for kind, refs in kinds.items())
         )
         return {ref: obj for objects in by_kind for ref, obj in objects.items()}
 
     async def _read_kind(
-        self, namespace: str, api_version: str, kind: str, refs: Sequence[Ref], *, partial: bool = False
+        self, namespace: str, api_version: str, kind: str, refs: Sequence[Ref], *, only_metadata: bool = False
     ) -> Mapping[Ref, Mapping[str, Any]]:
-        resource_path = await self._resource_path(namespace, api_version, kind)
-        if resource_path is None:
-            return {}
+        """The objects that exist. They have another API version if the API server no longer serves theirs."""
         as_deployer = deployer_user(namespace)
-        head = {"apiVersion": api_version, "kind": kind}
-        one_type, list_type = (METADATA, METADATA_LIST) if partial else (_WHOLE, _WHOLE)
-        if len(refs) < _FEW:
-            path = f"{resource_path}/{refs[0].name}"
-            try:
+        one_type, list_type = (METADATA, METADATA_LIST) if only_metadata else (_WHOLE, _WHOLE)
+
+        async def send(resource: ApiResource) -> Mapping[Ref, Mapping[str, Any]]:
+            head = {"apiVersion": resource.api_version, "kind": kind}
+            if len(refs) < _FEW:
+                path = resource.path(namespace, refs[0].name)
                 return {refs[0]: {**await self._client.get(path, impersonate=as_deployer, accept=one_type), **head}}
-            except GoneError:
-                return {}
-        items = items_of(await self._client.get(resource_path, impersonate=as_deployer, accept=list_type))
-        # Items in a list have no kind of their own.
-        items_by_name = {str(item["metadata"]["name"]): {**item, **head} for item in items}
-        return {ref: items_by_name[ref.name] for ref in refs if ref.name in items_by_name}
+            answer = await self._client.get(resource.path(namespace), impersonate=as_deployer, accept=list_type)
+            # Items in a list have no kind of their own.
+            items_by_name = {str(item["metadata"]["name"]): {**item, **head} for item in items_of(answer)}
+            return {ref: items_by_name[ref.name] for ref in refs if ref.name in items_by_name}
+
+        try:
+            return await self._resources.request(api_version, kind, send)
+        except GoneError:
+            return {}
 
     async def _pods(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         path = path_of("api", "v1", "namespaces", namespace, "pods")
         return items_of(await self._client.get(path, impersonate=deployer_user(namespace)))
-
-    async def _resource_path(self, namespace: str, api_version: str, kind: str) -> str | None:
-        """The URL path of a kind, in the namespace unless it is cluster-scoped; None if the API server does not have
-        it."""
-        root = path_of("apis", *api_version.split("/")) if "/" in api_version else path_of("api", api_version)
-        if (api_version, kind) not in self._places:
-            try:
-                resources = (await self._client.get(root)).get("resources") or ()
-            except GoneError:
-                return None
-            self._places |= {
-                (api_version, str(r["kind"])): (str(r["name"]), r["namespaced"] is not False)
-                for r in resources
-                if "/" not in r["name"]
-            }
-        plural, namespaced = self._places.get((api_version, kind), ("", True))
-        if not plural:
-            return None
-        return root + (path_of("namespaces", namespace, plural) if namespaced else path_of(plural))
 
 
 async def _none() -> Sequence[Mapping[str, Any]]:
