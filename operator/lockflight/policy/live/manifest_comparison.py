@@ -30,15 +30,14 @@ from lockflight.policy.live.facts import (
     pod_specs,
     ref_of,
 )
+from lockflight.policy.live.ignored import ABSENT, Pair, changes_what_runs, is_ignored
 from lockflight.policy.terms.digests import IgnoredFields, canonical_digest, child_path, to_pointer
 from lockflight.policy.terms.plan import Ref
 
 Same = Callable[[Any, Any, str], bool]
 """Whether two values of the field that is called so are the same."""
-Pair = tuple[Path, Any, Any]
-"""A field that differs: its path, its value in the manifest, and its value in the cluster."""
 
-ABSENT: Final = object()
+NOTHING_IGNORED: Final = IgnoredFields(())
 
 _SERVERS_METADATA: Final = frozenset(
     {"namespace", "uid", "resourceVersion", "generation", "creationTimestamp", "managedFields"}
@@ -364,7 +363,7 @@ def as_helm_applies(obj: Mapping[str, Any], helm_release: str, namespace: str) -
 
 def added(desired: Mapping[str, Any], live: Mapping[str, Any], ignored: IgnoredFields) -> tuple[Path, ...]:
     """The fields of a live object that its manifest does not have, and that count as drift."""
-    return tuple(dict.fromkeys(path for path, *_ in _added_fields(desired, live) if not ignored.covers(path)))
+    return tuple(dict.fromkeys(pair[0] for pair in _added_fields(desired, live) if not is_ignored(pair, ignored)))
 
 
 def possible_drift(
@@ -413,7 +412,7 @@ def _relevant_differences(
 ) -> tuple[Difference, ...]:
     """Differences without ignored fields and without replicas that an autoscaler controls."""
     scaled = autoscaled(live)
-    counted = (p for p in pairs if not ignored.covers(p[0]) and not (scaled and p[0] == ("spec", "replicas")))
+    counted = (p for p in pairs if not is_ignored(p, ignored) and not (scaled and p[0] == ("spec", "replicas")))
     return tuple(differences(desired, live, counted))
 
 
@@ -435,8 +434,13 @@ def compare_with_manifests(
     live: Mapping[Ref, Mapping[str, Any]],
     pods: Sequence[Mapping[str, Any]],
     injected: Collection[str] = (),
+    ignored: IgnoredFields = NOTHING_IGNORED,
 ) -> tuple[Difference, ...]:
-    """Differences in ``live`` objects and their ``pods``. Sidecars with one of the ``injected`` images are allowed."""
+    """Differences in ``live`` objects and their ``pods``.
+
+    Sidecars with one of the ``injected`` images are allowed. So are ``ignored`` fields, except for images, commands,
+    and privileges.
+    """
     result: list[Difference] = []
     for desired in manifests:
         ref = ref_of(desired)
@@ -444,12 +448,11 @@ def compare_with_manifests(
         if live_object is None:
             result += [] if is_temporary(desired) else [missing_object(desired)]
             continue
-        result += differences(
-            desired, live_object, _without_sidecars(runtime_differences(desired, live_object), injected)
-        )
+        pairs = _without_sidecars(runtime_differences(desired, live_object), injected)
+        result += _not_accepted(desired, live_object, ((pair, is_ignored(pair, ignored)) for pair in pairs))
         for pod in pods:
             if _made_from_template(ref, pod):
-                result += _in_pod(desired, pod, injected)
+                result += _in_pod(desired, pod, injected, ignored)
     return tuple(map(_has_known_writer, result[:_MOST_DIFFERENCES]))
 
 
@@ -492,14 +495,40 @@ def _has_known_writer(difference: Difference) -> Difference:
     return replace(difference, what=difference.what + allow)
 
 
-def _in_pod(desired: Manifest, pod: Mapping[str, Any], injected: Collection[str]) -> Iterator[Difference]:
-    """The differences between a pod and its template."""
-    template = next((spec for _, spec in pod_specs(desired)), None)
+def _not_accepted(
+    desired: Manifest, live: Manifest, pairs: Iterable[tuple[Pair, bool]], pod: str = ""
+) -> Iterator[Difference]:
+    """The differences that count, from ``pairs`` that each say whether the Environment ignores them."""
+    counted = [(pair, ignored) for pair, ignored in pairs if not ignored or changes_what_runs(pair)]
+    protected = {to_pointer(pair[0]) for pair, ignored in counted if ignored and _added_image(*pair) is None}
+    for difference in differences(desired, live, (pair for pair, _ in counted), pod):
+        note = " (drift.ignore never covers images, commands, and privileges)" if difference.path in protected else ""
+        yield replace(difference, what=difference.what + note)
+
+
+def _in_pod(
+    desired: Manifest, pod: Mapping[str, Any], injected: Collection[str], ignored: IgnoredFields
+) -> Iterator[Difference]:
+    """The differences between a pod and its template. A field is ignored by its path in either."""
+    template_path, template = next(pod_specs(desired), ((), None))
     if template is None:
         return
     live = {**pod, "spec": _as_in_template(desired, pod.get("spec") or {})}
     pairs = _without_sidecars(pod_differences(template, live["spec"], ("spec",)), injected)
-    yield from differences({**desired, "spec": template}, live, pairs, pod=str(pod["metadata"]["name"]))
+    judged = (
+        (pair, is_ignored(pair, ignored, (*template_path, *_path_in_template(pair[0][1:], template, live["spec"]))))
+        for pair in pairs
+    )
+    yield from _not_accepted({**desired, "spec": template}, live, judged, pod=str(pod["metadata"]["name"]))
+
+
+def _path_in_template(path: Path, template: Manifest, spec: Manifest) -> Path:
+    """Where a field of a pod's spec is in its template: an injected container can change the place of the others."""
+    if len(path) < 3 or path[0] not in CONTAINERS:
+        return path
+    kind, name = str(path[0]), _at(spec, path[:2]).get("name")
+    names = [container.get("name") for container in template.get(kind) or ()]
+    return (kind, names.index(name), *path[2:]) if name in names else path
 
 
 def _as_in_template(owner: Manifest, spec: Mapping[str, Any]) -> Mapping[str, Any]:
