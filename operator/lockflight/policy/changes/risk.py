@@ -148,11 +148,13 @@ def _target_factors(facts: Facts) -> Iterator[tuple[int, str]]:
 
 
 def _delta_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
+    # Tests are no part of what runs. The permissions that they get count, as do their images and access to nodes.
+    objects = [change for change in difference.objects if not change.is_test or change.kind in RIGHTS]
     if difference.first:
         yield 2, "first deployment"
     else:
         yield from _version_factors(difference)
-        size = len(difference.objects)
+        size = len(objects)
         if size > 3:
             yield (2 if size > 10 else 1), f"{size} objects change"
         if difference.workloads:
@@ -164,7 +166,7 @@ def _delta_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
     # In a first deployment, everything is new. Only permissions and data count in addition.
     access, network = (RIGHTS, frozenset()) if difference.first else (ACCESS, NETWORK)
     for points, description, kinds in ((2, "access", access), (2, "data", DATA), (1, "network", network)):
-        touched = [str(each) for each in difference.objects if each.kind in kinds]
+        touched = [str(change) for change in objects if change.kind in kinds]
         if touched:
             yield points, f"{description}: {join_names(touched, 5)}"
     if difference.steps:

@@ -163,5 +163,5 @@ def _exceeding(pattern: Pattern, target: PatternTarget) -> Iterator[str]:
     if target.risk.rank > pattern.max_risk.rank:
         yield f"risk {target.risk} (allowed: {pattern.max_risk})"
     yield from (f"{step} (external steps are not allowed)" for step in changes.steps)
-    for name in changes.unstable:
+    for name in (*changes.unstable, *changes.random_hooks):
         yield f"{name}, which renders differently each time, so its changes are not known"

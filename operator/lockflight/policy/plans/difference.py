@@ -3,7 +3,7 @@
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Any, Final
 
@@ -11,7 +11,8 @@ import semver
 
 from lockflight.api.changerequest import FieldChange
 from lockflight.api.standardchange import VersionBump
-from lockflight.policy.plans.footprint import VERSION_LABELS
+from lockflight.policy.plans.footprint import VERSION_LABELS, hooks_of
+from lockflight.policy.plans.hooks import is_hook, name_of, names_when_rendered_again, renamed_hooks, with_name
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.digests import child_path, shorten_path
 from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, Revision
@@ -62,6 +63,8 @@ class ObjectChange:
     action: str
     keys: tuple[str, ...] = ()
     """For a Secret: the keys whose values change, if nothing else does."""
+    is_test: bool = False
+    """Only ``helm test`` applies it."""
 
     def __str__(self) -> str:
         if self.keys:
@@ -85,13 +88,15 @@ class PlanDifference:
     first: bool = False
     """Nothing is running yet."""
     workloads: tuple[str, ...] = ()
-    """New objects that create pods, as text."""
+    """New objects that create pods, as text, without tests."""
     images: tuple[str, ...] = ()
     """New images, without their version."""
     host_access: tuple[str, ...] = ()
     """New access of pods to their nodes, as text."""
     steps: tuple[str, ...] = ()
     """External steps, as text. They cannot be compared."""
+    random_hooks: tuple[str, ...] = ()
+    """Helm releases that were compared although their tests, or the names of their hooks, differ each time."""
 
     @property
     def kinds(self) -> tuple[str, ...]:
@@ -114,8 +119,10 @@ class PlanDifference:
 
 def compare_with_plan(running: Sequence[Footprint], plan: Plan, *, before: str, after: str) -> PlanDifference:
     """Compare what is running with ``plan``. ``before`` (may be empty) and ``after`` are application versions."""
-    old = {p.name: p for p in running}
-    new = {p.name: p.upgrade if p.upgrade is not None and p.name in old else p for p in plan.parts}
+    names = {p.name for p in running}
+    new = {p.name: p.upgrade if p.upgrade is not None and p.name in names else p for p in plan.parts}
+    old = {p.name: _with_planned_hook_names(p, new.get(p.name)) for p in running}
+    unstable = tuple(name for name, part in new.items() if part.unstable and not part.only_hooks_are_random)
     charts: list[VersionChange] = []
     replaced: list[str] = []
     values: list[tuple[str, str]] = []
@@ -132,13 +139,14 @@ def compare_with_plan(running: Sequence[Footprint], plan: Plan, *, before: str, 
         elif old_footprint.chart_digest and becomes.chart_digest and old_footprint.chart_digest != becomes.chart_digest:
             replaced.append(f"chart of {name} {old_footprint.chart_version} has different content")
         values += [(name, pointer) for pointer in _changed_values(old_footprint, becomes)]
-        if not (becomes and becomes.unstable):
+        if name not in unstable:
             objects += changed_objects(old_footprint, becomes)
     return PlanDifference(
         workloads=tuple(
             identity.replace("/", " ", 1)
             for name, part in sorted(new.items())
             for identity in sorted(part.workloads - (old[name].objects.keys() if name in old else frozenset()))
+            if identity not in _tests(part)
         ),
         images=tuple(sorted({i for p in new.values() for i in p.images} - {i for p in old.values() for i in p.images})),
         host_access=tuple(_host_access(old, new)),
@@ -149,10 +157,33 @@ def compare_with_plan(running: Sequence[Footprint], plan: Plan, *, before: str, 
         replaced=tuple(replaced),
         values=tuple(values),
         objects=tuple(objects),
-        unstable=tuple(part.name for part in plan.parts if part.unstable),
+        unstable=unstable,
+        random_hooks=tuple(name for name, part in new.items() if part.unstable and name not in unstable),
         first=not running,
         steps=tuple(f"step {step.name}, taken by others ({step.role}): {step.description}" for step in plan.steps),
     )
+
+
+def _with_planned_hook_names(running: Footprint, planned: Footprint | None) -> Footprint:
+    """What runs, as if its hooks had the names that they get in the plan."""
+    renamed = renamed_hooks(running.hooks, planned.hooks if planned else ())
+    names = {f"{old.kind}/{old.name}": f"{new.kind}/{new.name}" for old, new in renamed}
+
+    def moved(by_identity: Mapping[str, Any]) -> dict[str, Any]:
+        return {names.get(identity, identity): value for identity, value in by_identity.items()}
+
+    return replace(
+        running,
+        objects=moved(running.objects),
+        secret_data=moved(running.secret_data),
+        host_access=moved(running.host_access),
+    )
+
+
+def _tests(footprint: Footprint | None) -> frozenset[str]:
+    """``Kind/name`` of the objects that only ``helm test`` applies."""
+    hooks = footprint.hooks if footprint else ()
+    return frozenset(f"{hook.kind}/{hook.name}" for hook in hooks if hook.is_test)
 
 
 def _host_access(old: Mapping[str, Footprint], new: Mapping[str, Footprint]) -> Iterator[str]:
@@ -202,16 +233,18 @@ def _changed_values(old_footprint: Footprint | None, becomes: Footprint | None) 
 def changed_objects(old_footprint: Footprint | None, becomes: Footprint | None) -> list[ObjectChange]:
     """The objects of one Helm release that are added, changed, or removed."""
     old, new = old_footprint.objects if old_footprint else {}, becomes.objects if becomes else {}
+    old_tests, new_tests = _tests(old_footprint), _tests(becomes)
     changed = []
     for identity in sorted(old.keys() | new.keys()):
         kind, _, name = identity.partition("/")
+        is_test = (identity in new_tests) if identity in new else (identity in old_tests)
         if old.get(identity) != new.get(identity):
             change = "added" if identity not in old else "removed" if identity not in new else "changed"
-            changed.append(ObjectChange(kind, name, change))
+            changed.append(ObjectChange(kind, name, change, is_test=is_test))
         elif old_footprint is not None and becomes is not None:
             before, after = old_footprint.secret_data.get(identity, {}), becomes.secret_data.get(identity, {})
             keys = tuple(sorted(key for key in before.keys() | after.keys() if before.get(key) != after.get(key)))
-            changed += [ObjectChange(kind, name, "changed", keys)] if keys else []
+            changed += [ObjectChange(kind, name, "changed", keys, is_test)] if keys else []
     return changed
 
 
@@ -246,6 +279,7 @@ def field_changes(running: Objects, planned: Objects, new_again: Objects | None,
     ``new_again`` is a second rendering of the plan, to detect random fields. ``hide`` masks values of Secrets in a
     text. Version labels and checksum annotations are ignored.
     """
+    running, new_again = _with_hook_names_of(planned, running, new_again)
     old, new = _by_identity(running), _by_identity(planned)
     rendered_again = new if new_again is None else _by_identity(new_again)
     for key in sorted(old.keys() | new.keys(), key=_order):
@@ -259,6 +293,22 @@ def field_changes(running: Objects, planned: Objects, new_again: Objects | None,
         yield from _of_object(
             name, old[key], new[key], rendered_again.get(key, {}), secret=key[1] == "Secret", hide=hide
         )
+
+
+def _with_hook_names_of(planned: Objects, running: Objects, again: Objects | None) -> tuple[Objects, Objects | None]:
+    """``running`` and ``again``, as if their hooks had the names that they have in ``planned``."""
+
+    def renamed(objects: Objects, names: Mapping[tuple[str, str], str]) -> Objects:
+        return [
+            with_name(obj, names.get((str(obj.get("kind")), name_of(obj)), name_of(obj))) if is_hook(obj) else obj
+            for obj in objects
+        ]
+
+    pairs = renamed_hooks(hooks_of(running, running), hooks_of(planned, again or planned))
+    return (
+        renamed(running, {(old.kind, old.name): new.name for old, new in pairs}),
+        None if again is None else renamed(again, names_when_rendered_again(again, planned)),
+    )
 
 
 def limit_changes(changes: Iterable[FieldChange], limit: int) -> LimitedChanges:

@@ -5,15 +5,24 @@ import binascii
 import hashlib
 import json
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from lockflight.api.environment_rules import DATA_CLASS_LABEL
-from lockflight.policy.live.facts import has_pods, pod_specs
+from lockflight.policy.live.facts import has_pods, is_test_hook, pod_specs
+from lockflight.policy.plans.hooks import (
+    Objects,
+    is_hook,
+    name_of,
+    names_when_rendered_again,
+    only_hooks_are_random,
+    without_name,
+)
 from lockflight.policy.plans.images import images_of, repository_of
 from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.digests import shorten_path
-from lockflight.policy.terms.plan import LABELED_KINDS, DataUse, Footprint, Ref
+from lockflight.policy.terms.plan import LABELED_KINDS, DataUse, Footprint, Hook, Ref
 
 _HARMLESS: Final = frozenset(
     {
@@ -111,14 +120,38 @@ def build_footprint(
         chart_version=chart_version,
         chart_digest=chart_digest,
         values={pointer: digest for pointer, digest in leaves.items() if pointer not in secret},
-        objects={_identity(obj): _footprint_digest(_plain(without_secret_data(obj))) for obj in objects},
+        objects={_identity(obj): _object_digest(obj) for obj in objects},
         unstable=unstable,
         secret=secret,
         secret_data={_identity(obj): _secret_data(obj, key) for obj in objects if obj.get("kind") == "Secret"},
         workloads=frozenset(_identity(obj) for obj in objects if has_pods(obj)),
         images=frozenset(repository_of(image) for obj in objects for image in images_of(obj)),
-        host_access={_identity(obj): access for obj in objects if (access := host_access(obj))},
+        host_access={_identity(obj): access for obj in objects if (access := host_access(without_name(obj)))},
+        hooks=hooks_of(objects, objects),
     )
+
+
+def with_random_hooks(footprint: Footprint, objects: Objects, again: Objects) -> Footprint:
+    """The footprint with what two renderings show about its hooks, if the chart renders differently each time."""
+    if not footprint.unstable:
+        return footprint
+    names = names_when_rendered_again(objects, again)
+    hooks = tuple(replace(hook, name_again=names.get((hook.kind, hook.name), "")) for hook in footprint.hooks)
+    return replace(footprint, hooks=hooks, only_hooks_are_random=only_hooks_are_random(objects, again))
+
+
+def hooks_of(objects: Objects, again: Objects) -> tuple[Hook, ...]:
+    """The hooks and tests among ``objects``. ``again`` is a second rendering of them."""
+    names = names_when_rendered_again(objects, again)
+    hooks = ((str(obj.get("kind")), name_of(obj), obj) for obj in objects if is_hook(obj))
+    return tuple(
+        Hook(kind, name, _object_digest(obj), is_test_hook(obj), names.get((kind, name), ""))
+        for kind, name, obj in hooks
+    )
+
+
+def _object_digest(obj: Mapping[str, Any]) -> str:
+    return _footprint_digest(_plain(without_secret_data(without_name(obj))))
 
 
 def _secret_data(obj: Mapping[str, Any], key: bytes) -> dict[str, str]:

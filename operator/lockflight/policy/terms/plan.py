@@ -140,6 +140,19 @@ class PlannedStep:
 
 
 @dataclass(frozen=True, slots=True)
+class Hook:
+    """A hook or test of a chart, with what is needed to recognize it under another name."""
+
+    kind: str
+    name: str
+    content: str
+    """A digest of it without its name."""
+    is_test: bool = False
+    name_again: str = ""
+    """Its name in a second rendering; empty if there was none."""
+
+
+@dataclass(frozen=True, slots=True)
 class Footprint:
     """The content of one Helm release as digests, to compare it with another state. It never contains values."""
 
@@ -167,6 +180,9 @@ class Footprint:
     """``Kind/name`` to its pods' access to the node, with a digest of the details: see policy.plans.footprint."""
     upgrade: "Footprint | None" = None
     """What an upgrade applies instead, if the chart renders differently then."""
+    hooks: tuple[Hook, ...] = ()
+    only_hooks_are_random: bool = False
+    """It is ``unstable`` only because of its tests or the names of its hooks, so its objects can be compared."""
 
 
 @dataclass(frozen=True, slots=True)

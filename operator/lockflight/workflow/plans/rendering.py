@@ -96,9 +96,10 @@ def plan_part(
     try:
         install, upgrade = rendered.install[0], rendered.upgrade[0]
         comparable = footprint_of(part, component, real, public, restore_secrets(install, stand_ins), key)
+        comparable = footprint.with_random_hooks(comparable, *rendered.install)
         if upgrade != install:
-            restored = restore_secrets(upgrade, stand_ins)
-            comparable = replace(comparable, upgrade=footprint_of(part, component, real, public, restored, key))
+            upgraded = footprint_of(part, component, real, public, restore_secrets(upgrade, stand_ins), key)
+            comparable = replace(comparable, upgrade=footprint.with_random_hooks(upgraded, *rendered.upgrade))
     except SecretsRepeatedError:
         message = f"component {part.name} repeats secret values so often that comparing them would need too much memory"
         return PlannedPart(PlanProblem(reasons.RENDER_FAILED, message))
