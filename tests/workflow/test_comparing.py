@@ -41,6 +41,33 @@ async def test_a_swapped_image_fails_the_promotion_before_anything_is_verified(f
     assert [call for call, _ in fake.helm.calls] == ["upgrade", "uninstall"]
 
 
+def _inject(obj: Mapping[str, Any]) -> Mapping[str, Any]:
+    changed: dict[str, Any] = copy.deepcopy(dict(obj))
+    changed["spec"]["template"]["spec"]["containers"][0]["env"] = [{"name": "CLOUD_ROLE", "value": "reader"}]
+    return changed
+
+
+async def test_an_ignored_field_neither_fails_the_promotion_nor_is_reported_later(fake: FakeWorld) -> None:
+    await fake.environment("uat", {**UAT, "drift": {"ignore": ["/spec/template/spec/containers/*/env"]}})
+    fake.helm.mutate = _inject
+    promotion = await fake.promote(await fake.release("1.0.0"), "uat")
+    await fake.settle()
+    assert await fake.phase(promotion) == "AwaitingSignOff"
+
+    await compare_targets(fake.process.deps)
+    conditions = (await fake.status("Environment", "uat"))["conditions"]
+    assert [row["status"] for row in conditions if row["type"] == "LiveObjectsMatch"] == ["True"]
+
+
+async def test_a_swapped_image_fails_the_promotion_although_it_is_ignored(fake: FakeWorld) -> None:
+    await fake.environment("integration", {**INTEGRATION, "drift": {"ignore": ["/spec/template"]}})
+    fake.helm.mutate = _swap
+    promotion = await fake.promote(await fake.release("1.0.0"), "integration")
+    await fake.settle()
+    assert await fake.phase(promotion) == "RolledBack"
+    assert "drift.ignore never covers images" in await fake.succeeded_message(promotion)
+
+
 async def test_a_promotion_fails_if_live_objects_cannot_be_read(fake: FakeWorld) -> None:
     await fake.environment("integration", INTEGRATION)
 

@@ -17,6 +17,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.environments.settings import drift_ignored_fields
 from lockflight.policy.environments.targets import removal_has_begun
 from lockflight.policy.environments.waves import promotion_in, promotions_in
 from lockflight.policy.live.facts import has_pods, ref_of
@@ -28,6 +29,7 @@ from lockflight.policy.live.manifest_comparison import (
 )
 from lockflight.policy.plans.difference import PlanDifference, compare_with_plan, join_names
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.digests import IgnoredFields
 from lockflight.policy.terms.plan import PlanProblem, Ref
 from lockflight.ports.errors import ConflictError, PortError, RefusedError, UnreachableError
 from lockflight.ports.kubernetes import Live
@@ -61,7 +63,7 @@ async def compare_applied(run: PlannedRun) -> Failure | None:
         live = await _read_live(run.deps, run.namespace, applied)
     except RefusedError as refusal:
         return Failure(run.shown(f"could not compare what was applied with the rendered manifests: {refusal}"))
-    differences = compare_with_manifests(applied, live.objects, live.pods, _allowed_sidecars(run.effective))
+    differences = _differences(applied, live, run.effective)
     if not differences:
         return None
     stack = run.promotion.metadata.namespace
@@ -101,10 +103,13 @@ async def _read_live(deps: Deps, namespace: str, rendered: Sequence[Mapping[str,
     return await deps.target.live(namespace, refs, pods=any(map(has_pods, rendered)))
 
 
-def _allowed_sidecars(effective: EffectiveEnvironment) -> Sequence[str]:
-    """The images that injected sidecars may have."""
+def _differences(
+    applied: Sequence[Mapping[str, Any]], live: Live, effective: EffectiveEnvironment
+) -> tuple[Difference, ...]:
+    """How ``live`` differs from what was applied, without the sidecars and fields that the environment allows."""
     images = effective.spec.entry.images if effective.spec.entry else None
-    return images.local if images else ()
+    ignored = IgnoredFields(drift_ignored_fields(effective.spec))
+    return compare_with_manifests(applied, live.objects, live.pods, images.local if images else (), ignored)
 
 
 def describe_differences(differences: Sequence[Difference]) -> str:
@@ -281,7 +286,7 @@ async def _compare_target(
         row.promotion_uid, row.namespace, lambda: _recorded_manifests(deps, row.namespace, revisions)
     )
     read = await _read_live(deps, row.namespace, applied)
-    differences = compare_with_manifests(applied, read.objects, read.pods, _allowed_sidecars(effective))
+    differences = _differences(applied, read, effective)
     return (*differences, *break_glass_writes(read.objects)), read.objects
 
 
