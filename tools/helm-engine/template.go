@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -15,47 +16,81 @@ import (
 	releasev1 "helm.sh/helm/v4/pkg/release/v1"
 )
 
-// Template does what `helm template` does.
+func init() {
+	// Helm adds --api-versions to a built-in list, which has versions that clusters no longer serve.
+	common.DefaultCapabilities.APIVersions = nil
+}
+
+// Template does what `helm template` does, with two differences. Charts see only the APIs in --api-versions. And a chart
+// that refuses an upgrade when `lookup` finds nothing, such as its password, finds the objects of its own installation.
 func template(ctx context.Context, args []string) (string, error) {
-	install := action.NewInstall(action.NewConfiguration())
-	install.DryRunStrategy = action.DryRunClient
-	install.Replace = true
-	flags := newFlags()
-	files := valuesFlag(flags)
-	postRenderer := postRendererFlags(flags)
-	kubeVersion := flags.String("kube-version", "", "")
-	apiVersions := flags.StringSlice("api-versions", nil, "")
-	flags.StringVar(&install.Namespace, "namespace", "", "")
-	flags.BoolVar(&install.IncludeCRDs, "include-crds", false, "")
-	flags.BoolVar(&install.IsUpgrade, "is-upgrade", false, "")
-	if err := parse(flags, args, 2); err != nil {
-		return "", err
+	rendered, isUpgrade, err := render(ctx, args, nil)
+	if err != nil && isUpgrade {
+		rendered, err = renderAfterInstallation(ctx, args)
 	}
-	install.ReleaseName = flags.Arg(0)
-	install.APIVersions = *apiVersions
-	version, err := common.ParseKubeVersion(*kubeVersion)
-	if err != nil {
-		return "", fmt.Errorf("invalid kube version '%s': %w", *kubeVersion, err)
-	}
-	install.KubeVersion = version
-	if install.PostRenderer, err = postRenderer(); err != nil {
-		return "", err
-	}
-	given, loaded, err := readChart(files, flags.Arg(1))
 	if err != nil {
 		return "", err
 	}
-	result, err := install.RunWithContext(ctx, loaded, given)
-	if err != nil {
-		return "", err
-	}
-	rendered := result.(*releasev1.Release)
 	var text strings.Builder
 	fmt.Fprintln(&text, strings.TrimSpace(rendered.Manifest))
 	for _, hook := range rendered.Hooks {
 		fmt.Fprintf(&text, "---\n# Source: %s\n%s\n", hook.Path, hook.Manifest)
 	}
 	return text.String(), nil
+}
+
+func renderAfterInstallation(ctx context.Context, args []string) (*releasev1.Release, error) {
+	first, _, err := render(ctx, append(slices.Clone(args), "--is-upgrade=false"), nil)
+	if err != nil {
+		return nil, err
+	}
+	objects, err := objectsOf(first)
+	if err != nil {
+		return nil, err
+	}
+	upgraded, _, err := render(ctx, args, newInstallation(objects, first.Namespace))
+	return upgraded, err
+}
+
+// Render renders the chart once, and tells whether that was for an upgrade. `lookup` finds what is installed, if not nil.
+func render(ctx context.Context, args []string, installed installation) (*releasev1.Release, bool, error) {
+	configuration := action.NewConfiguration()
+	if installed != nil {
+		configuration.CustomTemplateFuncs = map[string]any{"lookup": installed.lookup}
+	}
+	install := action.NewInstall(configuration)
+	install.DryRunStrategy = action.DryRunClient
+	install.Replace = true
+	flags := newFlags()
+	files := valuesFlag(flags)
+	postRenderer := postRendererFlags(flags)
+	kubeVersion := flags.String("kube-version", "", "")
+	apiVersions := flags.StringSlice("api-versions", common.DefaultVersionSet, "")
+	flags.StringVar(&install.Namespace, "namespace", "", "")
+	flags.BoolVar(&install.IncludeCRDs, "include-crds", false, "")
+	flags.BoolVar(&install.IsUpgrade, "is-upgrade", false, "")
+	if err := parse(flags, args, 2); err != nil {
+		return nil, false, err
+	}
+	install.ReleaseName = flags.Arg(0)
+	install.APIVersions = *apiVersions
+	version, err := common.ParseKubeVersion(*kubeVersion)
+	if err != nil {
+		return nil, false, fmt.Errorf("invalid kube version '%s': %w", *kubeVersion, err)
+	}
+	install.KubeVersion = version
+	if install.PostRenderer, err = postRenderer(); err != nil {
+		return nil, false, err
+	}
+	given, loaded, err := readChart(files, flags.Arg(1))
+	if err != nil {
+		return nil, false, err
+	}
+	result, err := install.RunWithContext(ctx, loaded, given)
+	if err != nil {
+		return nil, install.IsUpgrade, err
+	}
+	return result.(*releasev1.Release), install.IsUpgrade, nil
 }
 
 // NewFlags knows no flag yet. One that is not supported is an error, never ignored.

@@ -204,9 +204,12 @@ def split(*texts: str) -> Rendered:
 
 
 def _versions(group: Mapping[str, Any]) -> Iterator[str]:
-    for api_version, resources in _resources(group):
+    """What Helm sees of a group. It leaves out the versions of an aggregated API that does not answer."""
+    answering = [version for version in group.get("versions") or () if version.get("freshness") != "Stale"]
+    for api_version, resources in _resources({**group, "versions": answering}):
         yield api_version
-        for resource in resources:
+        # Helm also lists the kinds of subresources, such as apps/v1/Scale.
+        for resource in (*resources, *(sub for parent in resources for sub in parent.get("subresources") or ())):
             kind = (resource.get("responseKind") or {}).get("kind")
             if kind:
                 yield f"{api_version}/{kind}"

@@ -1,13 +1,16 @@
 """Renders charts without access to a cluster, and gives Helm a private folder with the chart and its values."""
 
 import asyncio
+import gzip
 import json
 import re
 import shutil
+import tarfile
 import tempfile
 import time
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +33,11 @@ _RENDERINGS = 2
 _LARGEST_RENDERING = 16 * 1_048_576
 _LEFTOVER_SECONDS = 600.0
 _DEFINITIONS = re.compile(r"^# Source: .*/crds/", re.MULTILINE)
+_LOOKUP = re.compile(rb"\blookup\s+[\"`$.(]")
+
+
+class _TemplateError(RenderError):
+    """Helm or the chart refuses, as opposed to a limit of ours."""
 
 
 class HelmRenderer:
@@ -47,7 +55,13 @@ class HelmRenderer:
             self._render_places.taken(job.namespace),
             working_folder(self._scratch, job.chart, job.values) as folder,
         ):
-            text = await self._template(job, folder, capabilities.kube_version, apis)
+            try:
+                text = await self._template(job, folder, capabilities.kube_version, apis)
+            except _TemplateError:
+                if job.revision == 1 or not await asyncio.to_thread(_may_look_up, folder / "chart.tgz"):
+                    raise
+                # The upgrade needs something from the cluster. It will be applied if it renders like the installation.
+                text = await self._template(replace(job, revision=1), folder, capabilities.kube_version, apis)
             rendered = await asyncio.to_thread(split, text)
             if job.revision > 1 or not _DEFINITIONS.search(text):
                 return rendered
@@ -82,8 +96,18 @@ class HelmRenderer:
             msg = f"the chart needs more than {HEADROOM // 1_048_576} MiB of memory to render: check its loops"
             raise RenderError(msg)
         if result.code != 0:
-            raise RenderError(one_line(error_message(result, folder)).removesuffix(DEBUG_HINT).strip())
+            raise _TemplateError(one_line(error_message(result, folder)).removesuffix(DEBUG_HINT).strip())
         return result.out.decode(errors="replace")
+
+
+def _may_look_up(chart: Path) -> bool:
+    """Whether a chart that Helm could read calls ``lookup``. Subcharts in archives of their own are assumed to."""
+    with gzip.open(chart) as tar, tarfile.open(fileobj=tar, mode="r|") as members:
+        for member in members:
+            content = members.extractfile(member) if member.isfile() and "/templates/" in member.name else None
+            if member.name.endswith(".tgz") or (content is not None and _LOOKUP.search(content.read())):
+                return True
+    return False
 
 
 @asynccontextmanager

@@ -100,8 +100,8 @@ items:
     spec: {imageName: nginx:1}
 """
 """Images that are easily overlooked."""
-# Chart "generated" renders differently each time.
-CHARTS = sorted(path for path in (ROOT / "tests/charts").iterdir() if path.name != "generated")
+# These two charts render differently each time.
+CHARTS = sorted(path for path in (ROOT / "tests/charts").iterdir() if path.name not in ("generated", "passwords"))
 
 
 @pytest.fixture

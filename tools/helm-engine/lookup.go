@@ -1,0 +1,63 @@
+package main
+
+import (
+	"encoding/base64"
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+)
+
+// Installation stands in for a cluster that has nothing but the objects of one rendered chart.
+type installation []unstructured.Unstructured
+
+func newInstallation(objects []map[string]any, namespace string) installation {
+	installed := make(installation, len(objects))
+	for index, object := range objects {
+		stored := &installed[index]
+		stored.Object = object
+		if stored.GetNamespace() == "" {
+			stored.SetNamespace(namespace)
+		}
+		if stored.GetKind() == "Secret" {
+			encodeStringData(object)
+		}
+	}
+	return installed
+}
+
+// EncodeStringData moves a Secret's stringData into its data, as the API server does.
+func encodeStringData(secret map[string]any) {
+	plain, _ := secret["stringData"].(map[string]any)
+	data, found := secret["data"].(map[string]any)
+	if !found {
+		data = map[string]any{}
+	}
+	for key, value := range plain {
+		data[key] = base64.StdEncoding.EncodeToString([]byte(fmt.Sprint(value)))
+	}
+	delete(secret, "stringData")
+	secret["data"] = data
+}
+
+// Lookup is the template function of that name. It returns copies, because templates can change what they get.
+func (i installation) lookup(apiVersion, kind, namespace, name string) (map[string]any, error) {
+	items := []any{}
+	for _, object := range i {
+		if object.GetAPIVersion() != apiVersion || object.GetKind() != kind {
+			continue
+		}
+		if namespace != "" && object.GetNamespace() != namespace {
+			continue
+		}
+		if name == "" {
+			items = append(items, runtime.DeepCopyJSON(object.Object))
+		} else if name == object.GetName() {
+			return runtime.DeepCopyJSON(object.Object), nil
+		}
+	}
+	if name != "" {
+		return map[string]any{}, nil
+	}
+	return map[string]any{"apiVersion": apiVersion, "kind": kind + "List", "items": items}, nil
+}
