@@ -33,7 +33,7 @@ spec:
   - patchType: JSONPatch
     jsonPatch:
       expression: |-
-        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:317dd96dde8cff4135b8267ee0ae12feb8efd50c8c7a43b3b6f5e86fc446d996'}}]
+        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:9a0b2f52ae8e2349691f2f77b2b90b31a20a4896ee283c24ef37d67afed141f0'}}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -42,7 +42,7 @@ spec:
     expression: |-
       request.operation == 'CREATE'
   - name: annotations
-    expression: object.metadata.?annotations.orValue({})
+    expression: '(object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {})'
   - name: creator
     expression: |-
       variables.annotations[?'lockflight.dev/creator'].orValue('')
@@ -72,9 +72,11 @@ spec:
     jsonPatch:
       expression: |-
         (
-          has(object.metadata.annotations) || variables.firstCreator == '' && variables.allEditors == ''
-            ? []
-          : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]
+          variables.firstCreator == '' && variables.allEditors == '' ? []
+          : (
+            object.metadata.?annotations.orValue(null) != null ? []
+            : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]
+          )
         )
         + (
           variables.firstCreator == variables.creator ? []

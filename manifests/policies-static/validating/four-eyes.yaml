@@ -41,7 +41,7 @@ spec:
     expression: |-
       request.operation == 'CREATE'
   - name: annotations
-    expression: object.metadata.?annotations.orValue({})
+    expression: '(object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {})'
   - name: creator
     expression: |-
       variables.annotations[?'lockflight.dev/creator'].orValue('')

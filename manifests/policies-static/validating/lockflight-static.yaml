@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:36426ba50cbb4125fc2f809343e95a58b925ae897e3c5c98938fc0dd825680cb '
+      'sha256:2e892cc04c6a3fac6c21c8de81c4c90d6a2445955a4bd381bad774e409027c39 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -119,7 +119,9 @@ spec:
         variables.subresource != '' ? []
         : variables.deployer
           ? (
-            'lockflight.dev/break-glass' in object.metadata.?annotations.orValue({})
+            'lockflight.dev/break-glass' in (
+                object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+              )
               ? [
                 JSONPatch{
                   op: 'remove', path: '/metadata/annotations/'
@@ -130,7 +132,7 @@ spec:
           )
         : !variables.glassBroken ? []
         : (
-            has(object.metadata.annotations) ? []
+            object.metadata.?annotations.orValue(null) != null ? []
             : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]
           )
           + [

@@ -40,7 +40,9 @@ spec:
   - name: nowGroups
     expression: |-
       variables.deleting ? variables.firstGroups
-      : object.metadata.?annotations.orValue({})[?'lockflight.dev/creator-groups'].orValue('')
+      : (
+        object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+      )[?'lockflight.dev/creator-groups'].orValue('')
   validations:
   - expression: variables.nowGroups == variables.firstGroups
     messageExpression: |-

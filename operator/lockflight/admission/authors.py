@@ -3,7 +3,16 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from lockflight.admission.manifest import OPERATOR, Check, Match, literal, mutating, validating
+from lockflight.admission.manifest import (
+    ADD_ANNOTATIONS,
+    ANNOTATIONS,
+    OPERATOR,
+    Check,
+    Match,
+    literal,
+    mutating,
+    validating,
+)
 from lockflight.api.common import CREATOR_ANNOTATION, CREATOR_GROUPS_ANNOTATION, EDITORS_ANNOTATION
 
 STAMPED = (
@@ -29,7 +38,7 @@ _VARIABLES = {
     "user": "request.userInfo.?username.orValue('')",
     "operator": f"variables.user == {literal(OPERATOR)}",
     "creating": "request.operation == 'CREATE'",
-    "annotations": "object.metadata.?annotations.orValue({})",
+    "annotations": ANNOTATIONS,
     "creator": f"variables.annotations[?{literal(CREATOR_ANNOTATION)}].orValue('')",
     "nameless": f"request.resource.resource in [{', '.join(map(literal, _NAMELESS))}] && variables.creator == ''",
     "editors": f"variables.annotations[?{literal(EDITORS_ANNOTATION)}].orValue('')",
@@ -57,8 +66,7 @@ def _set(annotation: str, value: str, now: str) -> str:
 
 
 _PATCH = (
-    "(has(object.metadata.annotations) || variables.firstCreator == '' && variables.allEditors == '' ? [] : "
-    "[JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]) + "
+    f"(variables.firstCreator == '' && variables.allEditors == '' ? [] : {ADD_ANNOTATIONS}) + "
     + _set(CREATOR_ANNOTATION, "variables.firstCreator", "variables.creator")
     + " + "
     + _set(EDITORS_ANNOTATION, "variables.allEditors", "variables.editors")
@@ -115,8 +123,7 @@ VARIABLES: Final = {
         f"variables.known[?{literal(CREATOR_GROUPS_ANNOTATION)}].orValue('')"
     ),
     "nowGroups": (
-        "variables.deleting ? variables.firstGroups : object.metadata.?annotations.orValue({})"
-        f"[?{literal(CREATOR_GROUPS_ANNOTATION)}].orValue('')"
+        f"variables.deleting ? variables.firstGroups : {ANNOTATIONS}[?{literal(CREATOR_GROUPS_ANNOTATION)}].orValue('')"
     ),
 }
 
@@ -125,7 +132,7 @@ _PATH: Final = f"'/metadata/annotations/' + jsonpatch.escapeKey({literal(CREATOR
 STAMP: Final = (
     "variables.nowGroups == variables.firstGroups ? [] : variables.firstGroups == '' ? "
     f"[JSONPatch{{op: 'remove', path: {_PATH}}}] : "
-    "(has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]) + "
+    f"{ADD_ANNOTATIONS} + "
     f"[JSONPatch{{op: 'add', path: {_PATH}, value: variables.firstGroups}}]"
 )
 

@@ -5,7 +5,17 @@ from collections.abc import Iterator
 from typing import Any
 
 from lockflight.admission.guard import EVERYTHING, INSTANT, VARIABLES, annotation_lines, denied, equal_except
-from lockflight.admission.manifest import OPERATOR, Check, Match, has_permission, literal, mutating, validating
+from lockflight.admission.manifest import (
+    ADD_ANNOTATIONS,
+    ANNOTATIONS,
+    OPERATOR,
+    Check,
+    Match,
+    has_permission,
+    literal,
+    mutating,
+    validating,
+)
 from lockflight.admission.writers import DEFAULT, GROUP_TOKEN, LONGEST_TOKEN, Guard
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
@@ -108,10 +118,10 @@ _STAMP_OPENING = (
 
 _STAMP_OBJECT = (
     "variables.subresource != '' ? [] : variables.deployer ? "
-    f"({literal(BREAK_GLASS_ANNOTATION)} in object.metadata.?annotations.orValue({{}}) ? "
+    f"({literal(BREAK_GLASS_ANNOTATION)} in {ANNOTATIONS} ? "
     f"[JSONPatch{{op: 'remove', path: {_annotation_path(BREAK_GLASS_ANNOTATION)}}}] : []) : "
     "!variables.glassBroken ? [] : "
-    "(has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]) + "
+    f"{ADD_ANNOTATIONS} + "
     f"[JSONPatch{{op: 'add', path: {_annotation_path(BREAK_GLASS_ANNOTATION)}, value: variables.user}}]"
 )
 
@@ -188,7 +198,7 @@ _PATH = f"'/metadata/annotations/' + jsonpatch.escapeKey({literal(GUARD_CHANGED_
 _STAMP = (
     f"variables.now == variables.expected || variables.user == {literal(OPERATOR)} ? [] : variables.expected == '' ? "
     f"[JSONPatch{{op: 'remove', path: {_PATH}}}] : "
-    "(has(object.metadata.annotations) ? [] : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]) + "
+    f"{ADD_ANNOTATIONS} + "
     f"[JSONPatch{{op: 'add', path: {_PATH}, value: variables.expected}}]"
 )
 

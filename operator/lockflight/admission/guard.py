@@ -83,7 +83,8 @@ _TIMES = (
 # The garbage collector removes owners and finalizers; the storage version migrator writes objects unchanged.
 _METADATA_ALONE = " && ".join(
     [
-        "object.all(k, k == 'metadata' || oldObject[?k] == optional.of(object[k]))",
+        # Optionals cannot be compared if one has a list and the other null.
+        "object.all(k, k == 'metadata' || k in oldObject && oldObject[k] == object[k])",
         "oldObject.all(k, k == 'metadata' || k in object)",
         equal_except(
             "oldObject.metadata",

@@ -161,6 +161,16 @@ def literal(text: str) -> str:
     return "'" + text.replace("\\", "\\\\").replace("'", "\\'").replace("\n", "\\n") + "'"
 
 
+HAS_ANNOTATIONS = "object.metadata.?annotations.orValue(null) != null"
+"""CEL. Server-side apply passes on the ``annotations: null`` of a custom resource, for which ``has`` is true."""
+
+ANNOTATIONS = f"({HAS_ANNOTATIONS} ? object.metadata.annotations : {{}})"
+"""CEL: the annotations of the new object."""
+
+ADD_ANNOTATIONS = f"({HAS_ANNOTATIONS} ? [] : [JSONPatch{{op: 'add', path: '/metadata/annotations', value: {{}}}}])"
+"""CEL: the patch that must come before one that adds an annotation."""
+
+
 def _head(kind: str, name: str, description: str) -> dict[str, Any]:
     return {
         "apiVersion": "admissionregistration.k8s.io/v1",

@@ -530,8 +530,9 @@ def _stamp(row: PeopleList) -> str:
     )
     bound_to = f"{generation} + {plan}" if row.plan else generation
     return (
-        f"variables.judged ? [{add('by', 'variables.user')}, {add('groups', 'variables.groups.map(g, g)')}] + "
-        f"{bound_to} : []"
+        # An entry that is null is left to the schema, which says so.
+        f"variables.judged && variables.entry != null ? [{add('by', 'variables.user')}, "
+        f"{add('groups', 'variables.groups.map(g, g)')}] + {bound_to} : []"
     )
 
 

@@ -192,7 +192,7 @@ spec:
       : variables.user in ['system:serviceaccount:kube-system:generic-garbage-collector', 'system:serviceaccount:kube-system:storage-version-migrator-controller']
         && variables.operation == 'update'
         && !(
-          object.all(k, k == 'metadata' || oldObject[?k] == optional.of(object[k]))
+          object.all(k, k == 'metadata' || k in oldObject && oldObject[k] == object[k])
           && oldObject.all(k, k == 'metadata' || k in object)
           && (
             object.metadata.all(k,

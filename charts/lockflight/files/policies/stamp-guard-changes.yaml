@@ -73,7 +73,7 @@ spec:
             }
           ]
         : (
-            has(object.metadata.annotations) ? []
+            object.metadata.?annotations.orValue(null) != null ? []
             : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]
           )
           + [

@@ -61,7 +61,7 @@ spec:
   - patchType: JSONPatch
     jsonPatch:
       expression: |-
-        variables.judged
+        variables.judged && variables.entry != null
           ? [
               JSONPatch{op: 'add', path: '/status/attestations/' + string(size(variables.old)) + '/by', value: variables.user}, JSONPatch{
                 op: 'add', path: '/status/attestations/' + string(size(variables.old))

@@ -44,7 +44,9 @@ spec:
   - name: nowGroups
     expression: |-
       variables.deleting ? variables.firstGroups
-      : object.metadata.?annotations.orValue({})[?'lockflight.dev/creator-groups'].orValue('')
+      : (
+        object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+      )[?'lockflight.dev/creator-groups'].orValue('')
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -58,7 +60,7 @@ spec:
             }
           ]
         : (
-            has(object.metadata.annotations) ? []
+            object.metadata.?annotations.orValue(null) != null ? []
             : [JSONPatch{op: 'add', path: '/metadata/annotations', value: {}}]
           )
           + [
