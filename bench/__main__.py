@@ -1,60 +1,69 @@
 """``make bench``: what Lockflight costs compared with plain Helm.
 
-``--at-once`` and ``--rounds`` choose a shorter run, and ``--only`` some of the measurements: gates, promotions, start,
-approvals, fleet, pages.
+``--only`` chooses some of the measurements; ``make bench ARGS=--help`` lists the options for a shorter run.
 """
 
 import argparse
 import os
 import statistics
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench import admission, fleet, gates, pages
+from bench import admission, fleet, gates, large, pages
+from bench.processes import MemoryMeter
 from bench.promotions import Measured, at_once, one_by_one, promote
 from bench.startup import OBJECTS, start_with_many
+from bench.table import Row, Table
 from bench.world import STACK, World, name, plans, propose, world
 
-PARTS = ("gates", "promotions", "start", "approvals", "fleet", "pages")
+PARTS = ("gates", "promotions", "start", "approvals", "large", "fleet", "pages")
 
 
 def main() -> None:
     """Run everything and print the tables."""
-    parser = argparse.ArgumentParser(prog="make bench")
-    parser.add_argument("--rounds", type=int, default=20)
-    parser.add_argument("--at-once", type=int, nargs="*", default=[100, 1000])
-    parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS)
-    parser.add_argument("--idle-seconds", type=int, default=fleet.IDLE_SECONDS)
-    chosen = parser.parse_args()
+    chosen, table = _arguments(), Table()
     if "gates" in chosen.only:
         _gates()
-    rows: list[tuple[str, str, str, str, str]] = []
     if {"promotions", "start", "approvals"} & set(chosen.only):
         count = max([pages.TOGETHER, *(chosen.at_once if "promotions" in chosen.only else ())])
         applications = [f"app-{number:04}" for number in range(count)]
         print(f"\n{os.cpu_count()} cores; one cluster for all rows; chart: 4 objects and a test", flush=True)
         with world(applications) as w:
-            rows = _rows(w, applications, chosen)
+            table.add(_rows(w, applications, chosen))
+    if "large" in chosen.only:
+        table.add(large.measure(chosen.large_charts, chosen.settle_seconds))
     if "fleet" in chosen.only:
-        rows += fleet.measure(idle_seconds=chosen.idle_seconds)
+        table.add(fleet.measure(idle_seconds=chosen.idle_seconds))
     if "pages" in chosen.only:
-        rows += pages.measure()
-    _print(rows)
+        table.add(pages.measure())
+    table.print_all()
 
 
-def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> list[tuple[str, str, str, str, str]]:
-    rows = []
+def _arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="make bench")
+    parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS)
+    parser.add_argument("--rounds", type=int, default=20, help="promotions one at a time")
+    parser.add_argument("--at-once", type=int, nargs="*", default=[100, 1000], help="sizes of the bursts")
+    parser.add_argument("--no-upgrades", action="store_true", help="do not repeat the first burst as upgrades")
+    parser.add_argument("--no-plain-helm", action="store_true", help="do not repeat bursts with plain Helm")
+    parser.add_argument("--large-charts", type=int, default=large.COUNT, help="how many at once")
+    parser.add_argument("--settle-seconds", type=int, default=large.SETTLE_SECONDS, help="wait after large charts")
+    parser.add_argument("--idle-seconds", type=int, default=fleet.IDLE_SECONDS, help="how long the fleet is idle")
+    return parser.parse_args()
+
+
+def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> Iterator[Row]:
     if "promotions" in chosen.only:
-        rows += _pairs(
-            "approval to applied release, one at a time, median", one_by_one(w, applications[0], chosen.rounds)
-        )
+        if chosen.rounds:
+            rounds = one_by_one(w, applications[0], chosen.rounds)
+            yield from _pairs("approval to applied release, one at a time, median", rounds)
         for number, count in enumerate(chosen.at_once):
-            rows += _pairs(f"the same, {count} at once", [at_once(w, applications[:count], f"2.{number}.0")])
-            if number == 0:
+            yield from _burst(w, f"{count} at once", applications[:count], f"2.{number}.0", chosen)
+            if number == 0 and not chosen.no_upgrades:
                 # Those were first installations, which replace no pods.
-                rows += _pairs(f"the same {count} again: upgrades", [at_once(w, applications[:count], "2.0.1")])
+                yield from _burst(w, f"the same {count} again: upgrades", applications[:count], "2.0.1", chosen)
     elif "start" in chosen.only:
         # Something has to be finished before it can be copied.
         promote(w, applications[:1], "1.0.0")
@@ -66,21 +75,30 @@ def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> 
         with TemporaryDirectory() as folder:
             started = start_with_many(w, Path(folder))
         words = f"{started.seconds:.1f} s, {started.writes} writes, {started.memory} MiB"
-        rows.append((f"start with {OBJECTS:,} objects", words, "", "", "8 s, 0 writes"))
+        yield (f"start with {OBJECTS:,} objects", words, "", "", "8 s, 0 writes")
     if "approvals" in chosen.only:
         names = [name(application, "3.0.0") for application in proposed]
-        rows.append(pages.approve_together(w.cluster.kubeconfig("alice"), STACK, plans(w, names)))
-        rows += admission.measure(w, names[0])
-    return rows
+        yield pages.approve_together(w.cluster.kubeconfig("alice"), STACK, plans(w, names))
+        yield from admission.measure(w, names[0])
 
 
-def _pairs(what: str, found: Sequence[Measured]) -> list[tuple[str, str, str, str, str]]:
+def _burst(w: World, what: str, applications: Sequence[str], version: str, chosen: argparse.Namespace) -> Iterator[Row]:
+    with MemoryMeter(w.operator) as meter:
+        if chosen.no_plain_helm:
+            seconds, _, _ = promote(w, applications, version)
+            rows = [(what, f"{seconds:.2f} s", "", "", "")]
+        else:
+            rows = _pairs(what, [at_once(w, applications, version)])
+    yield from rows
+    yield meter.peak_row("600 MiB")
+
+
+def _pairs(what: str, found: Sequence[Measured]) -> list[Row]:
     middle = statistics.median
     ours, plain = middle(m.ours for m in found), middle(m.plain for m in found)
     cpu, plain_cpu = middle(m.ours_cpu for m in found), middle(m.plain_cpu for m in found)
-    goal = "1.0" if len(found) > 1 else "0.9"
     return [
-        (what, f"{ours:.2f} s", f"{plain:.2f} s", f"{middle(m.ratio for m in found):.2f}", goal),
+        (what, f"{ours:.2f} s", f"{plain:.2f} s", f"{middle(m.ratio for m in found):.2f}", "1.0"),
         (
             "  CPU time of all processes",
             f"{cpu:.2f} s",
@@ -95,12 +113,6 @@ def _gates() -> None:
     print(f"\n{'evaluated with the objects in memory':<64}{'p50':>10}{'p99':>10}", flush=True)
     for measured in gates.measure():
         print(f"{measured.what:<64}{measured.p50:>7.2f} ms{measured.p99:>7.2f} ms", flush=True)
-
-
-def _print(rows: Sequence[tuple[str, str, str, str, str]]) -> None:
-    print(f"\n{'':<56}{'Lockflight':>26}{'without':>12}{'ratio':>8}{'goal':>16}")
-    for what, ours, other, ratio, goal in rows:
-        print(f"{what:<56}{ours:>26}{other:>12}{ratio:>8}{goal:>16}")
 
 
 if __name__ == "__main__":

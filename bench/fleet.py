@@ -20,6 +20,7 @@ from tests.apiserver import connected
 
 from bench.audit import AuditLog, wait_until_quiet
 from bench.processes import cpu_of, memory
+from bench.table import Row
 from bench.world import EVIDENCE, until
 from lockflight.assets import asset
 from lockflight.demo.narrator import push
@@ -34,8 +35,6 @@ IDLE_SECONDS = 300
 """Includes one of the regular comparisons of all objects."""
 _ROOT = "lockflight-system"
 _API = "lockflight.dev/v1alpha1"
-
-Row = tuple[str, str, str, str, str]
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from bench.audit import AuditLog, wait_until_quiet
-from bench.processes import cpu_seconds, peak_memory
+from bench.processes import cpu_by_program, cpu_seconds
 from bench.world import ENVIRONMENT, World, approve, name, plans, propose
 
 CONCURRENCY = 4
@@ -59,7 +59,7 @@ def at_once(w: World, applications: Sequence[str], version: str) -> Measured:
     """Approve a promotion of every application at the same time, then upgrade all of them with plain Helm."""
     ours, ours_cpu, requested = promote(w, applications, version)
     count = len(applications)
-    print(f"  {count} at once: {ours:.1f} s, {peak_memory(w.operator)} MiB", flush=True)
+    print(f"  {count} at once: {ours:.1f} s", flush=True)
     _print_requests(f"{count} at once", {what: number / count for what, number in requested.items()})
     plain, plain_cpu = _upgrade(w, applications, version)
     print(f"  {count} at once: plain Helm {plain:.1f} s", flush=True)
@@ -77,12 +77,16 @@ def promote(w: World, applications: Sequence[str], version: str) -> tuple[float,
     # Neither side pays for what is left to do after the other one.
     pause = 1.2 if len(names) == 1 else 3
     wait_until_quiet(w.cluster.audit_log, pause)
-    used, log = cpu_seconds(w.cluster, w.operator), AuditLog(w.cluster.audit_log)
+    before, log = cpu_by_program(w.cluster, w.operator), AuditLog(w.cluster.audit_log)
     approve(w, seen)
     w.wait_for_all("promotions", names, _has_succeeded)
     wait_until_quiet(w.cluster.audit_log, pause)
-    used = cpu_seconds(w.cluster, w.operator) - used
-    return log.seconds_until_deployed([f"{a}-app" for a in applications]), used, _counted(log)
+    used = cpu_by_program(w.cluster, w.operator)
+    used.subtract(before)
+    if len(names) > 1:
+        shares = (f"{program} {1000 * seconds / len(names):.0f}" for program, seconds in (+used).most_common())
+        print(f"  ms of CPU per promotion: {', '.join(shares)}", flush=True)
+    return log.seconds_until_deployed([f"{a}-app" for a in applications]), sum(used.values()), _counted(log)
 
 
 def _print_requests(title: str, each: Mapping[str, float]) -> None:

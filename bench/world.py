@@ -17,6 +17,7 @@ from tests.apiserver import connected
 from lockflight.assets import asset
 from lockflight.demo.narrator import push
 from lockflight.devcluster import Cluster, Person
+from lockflight.devcluster.external import push_chart
 from lockflight.devcluster.operator import OperatorProcess, install, start
 
 STACK = "bench-00"
@@ -58,8 +59,13 @@ class World:
 
 
 @contextmanager
-def world(applications: Sequence[str]) -> Iterator[World]:
-    """A fresh cluster, its operator, and stacks with one production environment for ``applications``."""
+def world(
+    applications: Sequence[str], *, chart: Path | None = None, cluster_resources: Sequence[str] = ()
+) -> Iterator[World]:
+    """A fresh cluster, its operator, and stacks with one production environment for ``applications``.
+
+    ``chart`` is a folder with version 1.0.0 of their chart; by default, they are the sample application.
+    """
     with TemporaryDirectory(prefix="lockflight-bench-") as folder:
         work = Path(folder)
         cluster = Cluster.up(
@@ -68,14 +74,15 @@ def world(applications: Sequence[str]) -> Iterator[World]:
         operator = None
         try:
             install(cluster)
-            digest = push(cluster, work, "1.0.0")
+            if chart is None:
+                reference, digest = f"oci://{cluster.registry}/charts/payments", push(cluster, work, "1.0.0")
+            else:
+                reference, _, digest = push_chart(cluster, chart).partition(":1.0.0@")
             operator = start(cluster, work / "operator")
             operator.wait_ready()
-            made = World(
-                cluster, operator, f"oci://{cluster.registry}/charts/payments", digest, work / "payments-1.0.0"
-            )
+            made = World(cluster, operator, reference, digest, chart or work / "payments-1.0.0")
             for stack, members in groupby(applications, stack_of):
-                _install_stack(made, stack, list(members))
+                _install_stack(made, stack, list(members), cluster_resources)
             yield made
         finally:
             if operator is not None:
@@ -88,7 +95,7 @@ def stack_of(name: str) -> str:
     return f"bench-{name.removeprefix('app-')[:2]}"
 
 
-def _install_stack(world: World, stack: str, applications: Sequence[str]) -> None:
+def _install_stack(world: World, stack: str, applications: Sequence[str], cluster_resources: Sequence[str]) -> None:
     values = {
         "stack": stack,
         "applications": list(applications),
@@ -98,6 +105,7 @@ def _install_stack(world: World, stack: str, applications: Sequence[str]) -> Non
                 "tier": "Production",
                 "spec": {
                     "promotesFrom": [],
+                    **({"target": {"clusterResources": list(cluster_resources)}} if cluster_resources else {}),
                     "changeControl": {"normal": {"approvals": [{"role": "cab", "count": 1}]}},
                 },
             }
