@@ -12,6 +12,7 @@ from pydantic import ValidationError
 from lockflight import bootstrap
 from lockflight.handlers.watch import explain
 from lockflight.logs import configure_logging
+from lockflight.memory.allocator import MemoryReturner, configure_allocator
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock
 from lockflight.settings import Settings
@@ -40,6 +41,7 @@ def main(judged_by: Clock | None = None) -> int:
     configure_logging(settings.log_level)
     # With the default of 700 new objects, parsing a single answer of the API server causes several collections.
     gc.set_threshold(20_000)
+    configure_allocator()
     try:
         return asyncio.run(_run(settings, judged_by))
     except (PortError, OSError, ValueError) as problem:
@@ -78,6 +80,7 @@ async def _work(operator: bootstrap.Operator, stopping: asyncio.Event) -> None:
         tasks.create_task(_watched(operator), name="watches")
         tasks.create_task(operator.leader.lead(), name="leader")
         tasks.create_task(_resync(operator), name="resync")
+        tasks.create_task(MemoryReturner().run(), name="memory")
         await operator.leader.acquired.wait()
         operator.vitals.leading = True
         tasks.create_task(operator.self_test(), name="self-test")

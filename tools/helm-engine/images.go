@@ -64,6 +64,9 @@ func (i *images) Run(rendered *bytes.Buffer) (*bytes.Buffer, error) {
 
 // Check reads the document as Kubernetes does, without aliases and merge keys. Nothing may be left to replace.
 func (i *images) check(document *yaml.RNode) error {
+	if len(i.References) == 0 {
+		return nil
+	}
 	written, err := document.String()
 	if err != nil {
 		return err

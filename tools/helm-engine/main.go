@@ -16,8 +16,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime"
-	"runtime/debug"
 	"sync"
 	"syscall"
 	"time"
@@ -32,8 +30,6 @@ import (
 
 // How long canceled actions may take to record their result before the process exits.
 const farewell = 15 * time.Second
-
-const largeHeap = 128 << 20
 
 // The operator uses only an engine of the same protocol. Another one might not ask before it applies something.
 const protocol = 2
@@ -93,6 +89,7 @@ func main() {
 	klog.SetOutput(io.Discard)
 	rest.SetDefaultWarningHandler(rest.NoWarnings{})
 	kube.ManagedFieldsManager = "helm"
+	paceCollections()
 
 	running := &engine{output: output, cancels: map[int64]context.CancelFunc{}, asking: map[int64]chan string{}}
 	if kubeconfig := os.Getenv("KUBECONFIG"); kubeconfig != "" {
@@ -259,14 +256,5 @@ func (e *engine) stop() {
 	select {
 	case <-ended:
 	case <-time.After(farewell):
-	}
-}
-
-// ReturnMemory gives memory back to the system at once if a large chart took much of it.
-func returnMemory() {
-	var memory runtime.MemStats
-	runtime.ReadMemStats(&memory)
-	if memory.HeapSys-memory.HeapReleased > largeHeap {
-		debug.FreeOSMemory()
 	}
 }

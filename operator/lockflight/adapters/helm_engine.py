@@ -28,6 +28,8 @@ from lockflight.adapters.process import (
 log = structlog.get_logger()
 
 _RENDER_GRACE = 1.0
+RENDERER_IDLE_SECONDS = 10.0
+"""An engine that renders takes 60 MiB while it does nothing, and 0.1 s to start again."""
 _FOR_ACTIONS = 384 * 1_048_576
 """What actions may use in addition to a rendering, because several run at once. If a chart takes more, Helm ends
 instead of the operator's container."""
@@ -51,6 +53,8 @@ class HelmCommands:
         self._cluster: HelmEngine | None = None
         self._idle_renderers: list[HelmEngine] = []
         self._renderers: list[HelmEngine] = []
+        self._retirements: dict[HelmEngine, asyncio.TimerHandle] = {}
+        self._closing: set[asyncio.Task[None]] = set()
         if engine:
             self._use(engine)
 
@@ -122,13 +126,16 @@ class HelmCommands:
 
     async def close(self) -> None:
         """End the processes of the engine after their commands were canceled."""
+        for retirement in self._retirements.values():
+            retirement.cancel()
         engines = [*self._renderers, *([self._cluster] if self._cluster else [])]
-        await asyncio.gather(*(engine.close() for engine in engines))
+        await asyncio.gather(*(engine.close() for engine in engines), *self._closing)
 
     async def _render(self, args: Sequence[str], *, seconds: float, max_out: int, memory: int | None) -> Finished:
         assert self._engine is not None  # noqa: S101  checked by the caller
         if self._idle_renderers:
             renderer = self._idle_renderers.pop()
+            self._retirements.pop(renderer).cancel()
         else:
             renderer = HelmEngine(self._engine, self._environment.isolated(), self._environment.scratch)
             self._renderers.append(renderer)
@@ -140,6 +147,16 @@ class HelmCommands:
                     return result
         finally:
             self._idle_renderers.append(renderer)
+            loop = asyncio.get_running_loop()
+            self._retirements[renderer] = loop.call_later(RENDERER_IDLE_SECONDS, self._retire, renderer)
+
+    def _retire(self, renderer: "HelmEngine") -> None:
+        del self._retirements[renderer]
+        self._idle_renderers.remove(renderer)
+        self._renderers.remove(renderer)
+        closing = asyncio.create_task(renderer.close())
+        self._closing.add(closing)
+        closing.add_done_callback(self._closing.discard)
 
     def _use(self, engine: str) -> None:
         try:
@@ -345,16 +362,9 @@ async def _read_answers(engine: _Process, errors: "asyncio.Task[None]") -> None:
     overflowed = False
     try:
         while line := await engine.process.stdout.readline():
-            answer = json.loads(line)
-            if "objects" in answer:
-                task = asyncio.create_task(engine.answer(answer["id"], answer["objects"]))
-                engine.answering.add(task)
-                task.add_done_callback(engine.answering.discard)
-                continue
-            engine.approvals.pop(answer["id"], None)
-            waiting = engine.waiting.pop(answer["id"], None)
-            if waiting is not None and not waiting.done():
-                waiting.set_result(_finished(answer))
+            _pass_on(engine, line)
+            # It may be a whole chart, and the next line may not come for hours.
+            del line
     except ValueError:
         # A line that is too long or, from an engine that was killed, not complete.
         overflowed = True
@@ -368,6 +378,20 @@ async def _read_answers(engine: _Process, errors: "asyncio.Task[None]") -> None:
             if not waiting.done():
                 waiting.set_result(died)
         engine.waiting.clear()
+
+
+def _pass_on(engine: _Process, line: bytes) -> None:
+    """Handle one line of the engine's output. Raises ValueError if it is incomplete."""
+    answer = json.loads(line)
+    if "objects" in answer:
+        task = asyncio.create_task(engine.answer(answer["id"], answer["objects"]))
+        engine.answering.add(task)
+        task.add_done_callback(engine.answering.discard)
+        return
+    engine.approvals.pop(answer["id"], None)
+    waiting = engine.waiting.pop(answer["id"], None)
+    if waiting is not None and not waiting.done():
+        waiting.set_result(_finished(answer))
 
 
 async def _read_errors(engine: _Process) -> None:

@@ -26,6 +26,8 @@ from lockflight.api.common import (
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME, AnyObject
 from lockflight.api.schema import METADATA, METADATA_LIST
+from lockflight.memory import MIB
+from lockflight.memory.caches import SizedCache
 from lockflight.policy.access.guard import TargetNamespace, namespace_of
 from lockflight.policy.access.rbac import RbacObjects
 from lockflight.policy.access.selftest import NO_FILES, StaticPolicies
@@ -36,6 +38,7 @@ from lockflight.ports.kubernetes import Forgery, JobResult, Live, Registered
 from lockflight.ports.operator import Clock
 
 _RIGHTS_FOR = timedelta(seconds=10)
+_MAX_LARGE_LIST_BYTES = 16 * MIB
 _MANY_TARGETS = 16
 """Environments with so many targets in their status are only transferred again after they have changed."""
 
@@ -50,7 +53,7 @@ class KubeCluster:
         self._live = LiveObjects(client)
         self._rbac = VersionedLists(client, RbacObjects)
         self._namespaced_rbac: tuple[Items, Mapping[str, RbacObjects]] = ((), {})
-        self._large_lists: dict[str, tuple[AnyObject, ...]] = {}
+        self._large_lists: SizedCache[str, tuple[AnyObject, ...]] = SizedCache(_MAX_LARGE_LIST_BYTES)
         self._jobs = Jobs(client, clock)
         self._rights: OrderedDict[tuple[Any, ...], tuple[datetime, bool]] = OrderedDict()
 

@@ -5,14 +5,17 @@ The versions are read every time: the result is as fresh as that of a normal lis
 
 import asyncio
 import operator
-from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from lockflight.adapters.api_client import KubeClient, items_of
 from lockflight.api.schema import METADATA_LIST
+from lockflight.memory import MIB
+from lockflight.memory.caches import SizedCache
 
-_MOST_LISTS: Final = 1024
+_MAX_LISTS: Final = 1024
+_MAX_BYTES: Final = 64 * MIB
+"""Both caches hold the same objects."""
 
 Items = tuple[Mapping[str, Any], ...]
 
@@ -24,8 +27,8 @@ class VersionedLists:
         """``join`` creates the result from all objects."""
         self._client = client
         self._join = join
-        self._lists: OrderedDict[str, Items] = OrderedDict()
-        self._joined: OrderedDict[tuple[str, ...], Items] = OrderedDict()
+        self._lists: SizedCache[str, Items] = SizedCache(_MAX_BYTES, max_entries=_MAX_LISTS)
+        self._joined: SizedCache[tuple[str, ...], Items] = SizedCache(_MAX_BYTES, max_entries=_MAX_LISTS)
 
     async def items(self, kinds: Mapping[str, str], *, large: bool = False) -> Items:
         """All objects of several lists, given as paths with their kinds. Raises PortError.
@@ -37,7 +40,7 @@ class VersionedLists:
         previous = self._joined.get(paths)
         if previous is None or len(previous) != len(joined) or not all(map(operator.is_, previous, joined)):
             previous = joined
-        _remember(self._joined, paths, previous)
+        self._joined[paths] = previous
         return previous
 
     async def _list(self, path: str, kind: str, *, large: bool) -> Items:
@@ -48,20 +51,13 @@ class VersionedLists:
         if previous is None or _versions(items) != _versions(previous):
             # Items in a list have no kind of their own.
             previous = tuple({**item, "kind": kind} for item in items)
-        _remember(self._lists, path, previous)
+        self._lists[path] = previous
         return previous
 
 
 async def read_versions(client: KubeClient, path: str) -> frozenset[tuple[str, str]]:
     """UID and resource version of every object in a list, without their contents. Raises PortError."""
     return _versions(items_of(await client.get(path, accept=METADATA_LIST)))
-
-
-def _remember(lists: OrderedDict[Any, Items], key: object, items: Items) -> None:
-    lists[key] = items
-    lists.move_to_end(key)
-    while len(lists) > _MOST_LISTS:
-        lists.popitem(last=False)
 
 
 def _versions(items: Sequence[Mapping[str, Any]]) -> frozenset[tuple[str, str]]:

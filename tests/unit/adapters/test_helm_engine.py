@@ -1,5 +1,7 @@
 """The Helm engine without a cluster."""
 
+import asyncio
+import os
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -79,3 +81,29 @@ async def test_an_engine_of_another_version_is_not_used(tmp_path: Path) -> None:
     engine = HelmEngine(str(older), {}, tmp_path)
     with pytest.raises(EngineError, match="another version of Lockflight"):
         await engine.run(["upgrade"], seconds=10)
+
+
+async def test_an_idle_renderer_ends_and_another_one_starts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lockflight.adapters.helm_engine.RENDERER_IDLE_SECONDS", 0)
+    (tmp_path / "chart.tgz").write_bytes(packed(templates__x_yaml=NOTHING))
+    pids, engine = tmp_path / "pids", tmp_path / "engine"
+    engine.write_text(f'#!/bin/sh\necho $$ >> "{pids}"\nexec "{ENGINE}"\n')
+    engine.chmod(0o755)
+    commands = HelmCommands(str(HELM), HelmEnvironment(tmp_path, "none"), str(engine))
+    for count in (1, 2):
+        args = ["template", "shop-app", str(tmp_path / "chart.tgz"), "--kube-version", "v1.35.0"]
+        assert b"kind: ConfigMap" in (await commands.render(args, folder=tmp_path, seconds=60, max_out=10_000)).out
+        started = pids.read_text().split()
+        assert len(started) == count
+        async with asyncio.timeout(60):
+            while _exists(int(started[-1])):  # noqa: ASYNC110  no event reports it
+                await asyncio.sleep(0.01)
+    await commands.close()
+
+
+def _exists(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return False
+    return True

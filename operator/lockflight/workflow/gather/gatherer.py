@@ -382,7 +382,8 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
         snapshot, revisions=revisions, running_releases=releases_in_production(snapshot, revisions, effective)
     )
     if effective.spec.change_control is not None and snapshot.change is not None:
-        running = await deps.revision_cache.running(deps.helm, deps.store, target, revisions, deps.digest_key)
+        async with deps.working_on(target):
+            running = await deps.revision_cache.running(deps.helm, deps.store, target, revisions, deps.digest_key)
         snapshot = replace(snapshot, running_footprints=running)
     snapshot = replace(snapshot, drift=await _compare_with_live(deps, snapshot, release, revisions, fresh=read_again))
     if plan is None:

@@ -2,7 +2,8 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
@@ -10,6 +11,7 @@ from secrets import token_bytes
 from typing import Any, Protocol, TypeVar
 
 from lockflight.api.common import Tier
+from lockflight.memory.large_work import LargeWork
 from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
 from lockflight.ports.audit import Audit
 from lockflight.ports.charts import Charts, Images, NoImages, NoSignatures, Signatures
@@ -161,6 +163,7 @@ class Deps:
     rbac: RbacCache = field(default_factory=RbacCache)
     last_seen: LastSeen = field(default_factory=LastSeen)
     checked: CheckedInputs = field(default_factory=CheckedInputs)
+    large_work: LargeWork = field(default_factory=LargeWork)
     process_key: bytes = field(default_factory=partial(token_bytes, 32), repr=False)
 
     async def patiently(self, action: Awaitable[T]) -> T:
@@ -174,6 +177,12 @@ class Deps:
         except asyncio.CancelledError:
             task.cancel()
             raise
+
+    @asynccontextmanager
+    async def working_on(self, namespace: str) -> AsyncIterator[None]:
+        """Work with the objects of charts in a target namespace. Large ones take turns: see ``LargeWork.scope``."""
+        with self.large_work.scope(namespace, self.free_worker):
+            yield
 
     async def sleep_unless(self, event: asyncio.Event, duration: timedelta) -> bool:
         """Sleep for ``duration``, or until ``event`` is set. Returns whether it is set."""

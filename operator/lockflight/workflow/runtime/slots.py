@@ -6,11 +6,15 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Final
 
+from lockflight.memory.large_work import ByteBudget, without_waiting
 from lockflight.work_queue import FairSlots
 from lockflight.workflow.runtime.keys import Key
 
 LONG_SECONDS: Final = 1.0
 """What takes longer does not occupy a worker of the queue."""
+QUIET_SECONDS: Final = 30.0
+"""How long a promotion may wait among many others before its status has to say so."""
+_SECONDS_BETWEEN_REPORTS: Final = 0.05
 _MANY: Final = 8
 """If so many promotions wait for a slot in one cluster, the next one will not get one within a second."""
 
@@ -19,13 +23,15 @@ class DeploymentSlots:
     """Limits how many promotions deploy to a cluster at the same time. Stacks take turns.
 
     A promotion takes a slot before the final evaluation of the gates, so that it never waits afterwards. Whatever
-    changes a Helm release needs a slot.
+    changes a Helm release needs a slot. Large charts first wait for each other, without holding up small ones.
     """
 
     def __init__(self, size: int = 4) -> None:
         """``size`` applies to each cluster, so that one that does not answer cannot hold up others."""
         self._places: defaultdict[str, FairSlots] = defaultdict(lambda: FairSlots(size))
-        self._held: dict[str, str] = {}
+        self._budgets: defaultdict[str, ByteBudget] = defaultdict(ByteBudget)
+        self._held: dict[str, Callable[[], None]] = {}
+        """By UID: gives back the slot."""
 
     @property
     def crowded(self) -> bool:
@@ -34,15 +40,37 @@ class DeploymentSlots:
 
     @asynccontextmanager
     async def slot(
-        self, uid: str, stack: str, cluster: str = "", *, queued: Callable[[], Awaitable[None]] | None = None
+        self,
+        uid: str,
+        stack: str,
+        cluster: str = "",
+        *,
+        queued: Callable[[], Awaitable[None]] | None = None,
+        size: int = 0,
+        quiet: bool = False,
     ) -> AsyncIterator[None]:
         """Wait for a slot and hold it until the end of the block or until ``give_back``.
 
-        ``queued`` is called once if none is free within a second, or right away if many others are waiting.
+        ``queued`` is called once if none is free within a second, or right away if many others are waiting. With
+        ``quiet``, it is then only called after a long wait, because it would slow down the others.
+
+        ``size``: the bytes of the manifests, if they are known to be large.
         """
-        slots = self._places[cluster]
-        patience = 0 if slots.waiting >= _MANY else LONG_SECONDS
-        waiting_turn = asyncio.ensure_future(slots.take(stack))
+        slots, budget = self._places[cluster], self._budgets[cluster]
+        patience = LONG_SECONDS
+        if slots.waiting >= _MANY:
+            patience = QUIET_SECONDS + slots.waiting * _SECONDS_BETWEEN_REPORTS if quiet else 0
+        share = budget.request(size)
+
+        async def take() -> None:
+            await share.granted.wait()
+            await slots.take(stack)
+
+        def give_back() -> None:
+            budget.release(share)
+            slots.give_back()
+
+        waiting_turn = asyncio.ensure_future(take())
         try:
             if queued is not None and not (await asyncio.wait({waiting_turn}, timeout=patience))[0]:
                 await queued()
@@ -50,26 +78,28 @@ class DeploymentSlots:
         except BaseException:
             if not waiting_turn.cancel() and not waiting_turn.cancelled():
                 slots.give_back()
+            budget.release(share)
             raise
-        self._held[uid] = cluster
+        self._held[uid] = give_back
         try:
-            yield
+            with without_waiting():
+                yield
         finally:
             self.give_back(uid)
 
     @asynccontextmanager
-    async def slot_again(self, uid: str, stack: str, cluster: str = "") -> AsyncIterator[None]:
+    async def slot_again(self, uid: str, stack: str, cluster: str = "", *, size: int = 0) -> AsyncIterator[None]:
         """Hold a slot until the end of the block, also if the promotion gave its own back before the verification."""
         if uid in self._held:
             yield
             return
-        async with self.slot(uid, stack, cluster):
+        async with self.slot(uid, stack, cluster, size=size):
             yield
 
     def give_back(self, uid: str) -> None:
         """Release the slot early, because verification may take an hour. It is safe to call this again."""
         if uid in self._held:
-            self._places[self._held.pop(uid)].give_back()
+            self._held.pop(uid)()
 
 
 class ChangeWriters:
