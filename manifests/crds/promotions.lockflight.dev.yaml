@@ -370,6 +370,11 @@ spec:
                     description: Operator process that runs the promotion.
                     maxLength: 253
                     type: string
+                  interruptedAt:
+                    description: When an error first kept the execution from continuing.
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
                   remediation:
                     description: 'Set after a failure: the action taken in response.'
                     enum:

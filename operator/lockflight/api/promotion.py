@@ -206,6 +206,7 @@ class Execution(Schema):
     fencing: int = Field(description="Leadership number of that process. Processes with a lower number must stop.")
     started_at: Time = Field(description="Start time.")
     finished_at: Time | None = Field(None, description="End time.")
+    interrupted_at: Time | None = Field(None, description="When an error first kept the execution from continuing.")
     remediation: Literal["None", "Rollback", "Uninstall", "Hold"] | None = Field(
         None, description="Set after a failure: the action taken in response."
     )

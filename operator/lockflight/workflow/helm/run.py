@@ -17,7 +17,7 @@ from lockflight.policy.live.facts import PodProblem, describe_problems, has_no_p
 from lockflight.policy.records import applied_entry
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.plan import Ref, Revision
-from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError
+from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, UnreachableError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
@@ -231,11 +231,11 @@ async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> N
             await trail.seal_change(run.deps, s.bulk_change or s.change)
         await run.deps.audit.seal(run.promotion.metadata.namespace, entry)
     except PortError as problem:
-        message = truncate(f"nothing is applied, because the audit trail cannot be written: {problem}", 512)
-        if run.status.waits_for != message:
+        message = f"nothing is applied, because the audit trail cannot be written: {problem}"
+        if not (run.status.waits_for or "").startswith(CANNOT_CONTINUE):
             run.deps.events.emit(run.promotion, Severity.WARNING, reasons.AUDIT_RECORD_MISSING, message)
-            await run.save(run.status.with_fields(waits_for=message))
-        raise
+        # Whatever the cause is, the promotion waits until it is fixed.
+        raise UnreachableError(message) from problem
     waits_for = run.status.waits_for or ""
     if (
         waits_for != WAITS_FOR_HELM

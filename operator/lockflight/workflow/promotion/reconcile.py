@@ -56,17 +56,18 @@ from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.verdicts import NamedVerdict, without_rechecks
 from lockflight.ports.charts import CacheError
-from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, UnreachableError
+from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, RefusedError, UnreachableError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change import reconcile as changes
 from lockflight.workflow.gather import gatherer, rule_objects
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.snapshot import expected_snapshot, remember_snapshot
-from lockflight.workflow.helm.run import CANNOT_CONTINUE, WAITS_FOR_HELM
+from lockflight.workflow.helm.run import WAITS_FOR_HELM
 from lockflight.workflow.promotion import external
 from lockflight.workflow.promotion.execute import execute
 from lockflight.workflow.promotion.external import reconcile_sign_off
+from lockflight.workflow.promotion.interruptions import report_interruption
 from lockflight.workflow.promotion.phases import (
     end_promotion,
     enter_phase,
@@ -323,12 +324,15 @@ async def _resume(deps: Deps, promotion: Promotion) -> datetime | None:
 
 
 async def _resume_on_target(deps: Deps, promotion: Promotion) -> datetime | None:
-    read = await gatherer.gather_fresh(deps, promotion)
+    try:
+        read = await gatherer.gather_fresh(deps, promotion)
+    except (RefusedError, UnreachableError) as error:
+        return await report_interruption(deps, promotion, str(error), outage=isinstance(error, UnreachableError))
     current = read.snapshot.promotion
     if current.status.phase is None or not current.status.phase.executing:
         return deps.clock.now()
     if isinstance(read.snapshot.plan, PlanProblem) and _is_transient(read.snapshot.plan) and not current.spec.abort:
-        return await _wait_to_resume(deps, current, read.snapshot.plan)
+        return await report_interruption(deps, current, read.snapshot.plan.message, outage=True)
     plan = current.status.plan
     if read.planned is not None and (plan is None or read.planned.plan.digest != plan.digest):
         # What would be applied now is not what the gates allowed.
@@ -342,12 +346,6 @@ async def _resume_on_target(deps: Deps, promotion: Promotion) -> datetime | None
 def _is_transient(problem: PlanProblem) -> bool:
     """Whether the problem can go away without anybody's help, so that the execution only has to wait."""
     return problem.reason in _TRANSIENT_REASONS and not problem.final
-
-
-async def _wait_to_resume(deps: Deps, promotion: Promotion, problem: PlanProblem) -> datetime:
-    message = f"{CANNOT_CONTINUE}: {problem.message}"
-    await write_status(deps, promotion, promotion.status.with_fields(waits_for=truncate(message, 512)), guarded=True)
-    return deps.clock.now() + deps.options.plan_retry
 
 
 async def _claim_execution(deps: Deps, promotion: Promotion) -> Promotion:
@@ -382,24 +380,27 @@ async def _execute_running(
     except NotLeaderError:
         log.warning("leadership lost; the next leader resumes the execution", promotion=promotion.metadata.name)
         raise
-    except GoneError as gone:
-        await _report_deleted_promotion(deps, promotion, gone)
-        return None
-    except CacheError as problem:
-        current = deps.store.promotion(promotion.metadata.uid) or promotion
-        return await _wait_to_resume(deps, current, PlanProblem(problem.reason, str(problem)))
+    except ConflictError:
+        raise
+    except PortError as error:
+        if isinstance(error, GoneError) and await _report_deleted_promotion(deps, promotion):
+            return None
+        log.warning("an execution was interrupted", promotion=promotion.metadata.name, problem=str(error))
+        return await report_interruption(
+            deps, promotion, str(error), outage=isinstance(error, UnreachableError | CacheError)
+        )
+    except Exception as error:
+        cause = f"an error in Lockflight ({type(error).__name__}), see the operator's log"
+        await report_interruption(deps, promotion, cause, outage=False)
+        raise
 
 
-async def _report_deleted_promotion(deps: Deps, promotion: Promotion, error: GoneError) -> None:
-    """Report on the Environment that the promotion was deleted while it was being executed.
-
-    Raises UnreachableError if the promotion still exists: something else was deleted, and the execution is resumed
-    later.
-    """
+async def _report_deleted_promotion(deps: Deps, promotion: Promotion) -> bool:
+    """Report on the Environment if the promotion was deleted while it was being executed. Returns whether it was."""
     stack, name = promotion.metadata.namespace, promotion.metadata.name
     current = await deps.hub.get("Promotion", stack, name)
     if current is not None and current.metadata.uid == promotion.metadata.uid:
-        raise UnreachableError(str(error)) from error
+        return False
     log.warning("promotion deleted while it was being executed", promotion=name, namespace=stack)
     environment = deps.store.get(Environment, stack, promotion.spec.environment_ref.name)
     if environment is not None:
@@ -408,6 +409,7 @@ async def _report_deleted_promotion(deps: Deps, promotion: Promotion, error: Gon
             "release again"
         )
         deps.events.emit(environment, Severity.WARNING, reasons.PROMOTION_DELETED, message)
+    return True
 
 
 def interrupt(deps: Deps, promotion: Promotion, aborted_by: str = "") -> None:
