@@ -16,7 +16,16 @@ from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
 from lockflight.ports.charts import CacheError
 from lockflight.ports.errors import GoneError
-from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult, Recorded, Rendered, RenderError
+from lockflight.ports.helm import (
+    DEFAULT_OPTIONS,
+    ApplyOptions,
+    HelmJob,
+    HelmOutcome,
+    HelmResult,
+    Recorded,
+    Rendered,
+    RenderError,
+)
 
 _Key = tuple[str, str]
 _IMAGE = "registry.example/app@sha256:" + "a" * 64
@@ -70,6 +79,8 @@ class FakeHelm:
         self.capabilities = "v1.37"
         """The version and APIs of the cluster."""
         self._known_capabilities = ""
+        self.options: list[ApplyOptions] = []
+        """Those of each upgrade and rollback."""
         """They are cached, as by the real one."""
         self.reads = 0
         """The number of listings of Helm's storage."""
@@ -206,6 +217,7 @@ class FakeHelm:
         if difference is not None:
             return HelmResult(HelmOutcome.FAILED, difference, summary="it is not what was approved")
         self.calls.append(("upgrade", job.helm_release))
+        self.options.append(job.options)
         history = self._kept[job.namespace, job.helm_release]
         status = HelmStatus.PENDING_UPGRADE if history else HelmStatus.PENDING_INSTALL
         revision = Revision(
@@ -228,11 +240,13 @@ class FakeHelm:
         *,
         hooks: bool = True,
         contents: str = "",
+        options: ApplyOptions = DEFAULT_OPTIONS,
     ) -> HelmResult:
         known = next((k for k in self.history(namespace, helm_release) if k.revision.revision == revision), None)
         if contents and (known is None or _contents(known) != contents):
             return HelmResult(HelmOutcome.FAILED, changed_revision_message(namespace, helm_release, revision))
         self.calls.append(("rollback" if hooks else "rollback without hooks", helm_release))
+        self.options.append(options)
         self.on_rollback()
         history = self._kept[namespace, helm_release]
         target = next((k for k in history if k.revision.revision == revision), None)

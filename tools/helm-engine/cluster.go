@@ -40,6 +40,8 @@ type cluster struct {
 	discovery discovery.CachedDiscoveryInterface
 	read      time.Time
 	known     *common.Capabilities
+	// Expected is the operator's digest of the APIs, with which it has planned.
+	expected string
 }
 
 func connect(kubeconfig string) (*cluster, error) {
@@ -107,6 +109,15 @@ func (c *cluster) capabilities() (*common.Capabilities, error) {
 		HelmVersion: common.DefaultCapabilities.HelmVersion,
 	}
 	return c.known, nil
+}
+
+// Expect makes the next action read the APIs again if the operator has seen them change.
+func (c *cluster) expect(digest string) {
+	c.mutex.Lock()
+	defer c.mutex.Unlock()
+	if digest != "" && digest != c.expected {
+		c.expected, c.known = digest, nil
+	}
 }
 
 func (c *cluster) readAgain() {

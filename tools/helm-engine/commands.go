@@ -32,9 +32,14 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 	// Client-side limits of the helm program: here all commands share connections, and the API server has limits.
 	flags.Float32("qps", 0, "")
 	flags.Int("burst-limit", 0, "")
+	// The helm program does not have these.
+	unawaited := flags.StringArray("no-wait-for", nil, "")
+	ignoreUnknownFields := flags.Bool("ignore-unknown-fields", false, "")
+	apis := flags.String("apis", "", "")
 	if err := parse(flags, args, count); err != nil {
 		return nil, err
 	}
+	s.cluster.expect(*apis)
 	if err := s.open(*namespace, *user); err != nil {
 		return nil, err
 	}
@@ -48,7 +53,13 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 	}
 	revisions := newHistory(clients.CoreV1().Secrets(s.namespace), flags.Arg(0), s.seen)
 	configuration.RESTClientGetter = s
-	configuration.KubeClient = newKubeClient(s, revisions)
+	client := &kubeClient{
+		Client: kube.New(s), clients: clients, session: s, history: revisions,
+		unawaited: *unawaited, ignoreUnknownFields: *ignoreUnknownFields,
+	}
+	client.Namespace = s.namespace
+	revisions.prepare, revisions.onlyRecorded = client.stopHooks, true
+	configuration.KubeClient = client
 	configuration.Releases = storage.Init(revisions)
 	configuration.Capabilities = s.capabilities
 	return revisions, nil
@@ -70,6 +81,7 @@ func upgrade(s *session, args []string) (string, error) {
 	flags.StringToStringVar(&client.Labels, "labels", nil, "")
 	flags.StringVar(&client.Description, "description", "", "")
 	flags.BoolVar(&client.DisableOpenAPIValidation, "disable-openapi-validation", false, "")
+	flags.BoolVar(&client.SkipCRDs, "skip-crds", false, "")
 	flags.BoolVar(&client.HideNotes, "hide-notes", false, "")
 	flags.StringVar(&client.ServerSideApply, "server-side", "auto", "")
 	flags.BoolVar(&client.ForceConflicts, "force-conflicts", false, "")
@@ -97,6 +109,7 @@ func upgrade(s *session, args []string) (string, error) {
 		}
 		return s.approve(objects)
 	}
+	configuration.KubeClient.(*kubeClient).rendering, revisions.onlyRecorded = true, false
 	ctx, end := s.rendering(revisions)
 	defer end()
 	last, err := configuration.Releases.Last(flags.Arg(0))
@@ -105,7 +118,7 @@ func upgrade(s *session, args []string) (string, error) {
 		first := firstInstall(client, configuration, flags.Arg(0))
 		first.Replace = uninstalled
 		if hasCRDs(loaded) {
-			// They add APIs, which Helm reads after it has created them.
+			// They add APIs, which Helm reads again.
 			configuration.Capabilities = nil
 		}
 		result, err := first.RunWithContext(ctx, loaded, given)
@@ -114,7 +127,13 @@ func upgrade(s *session, args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	configuration.KubeClient.(*kubeClient).upgrading = client.ServerSideApply == "true" && client.ForceConflicts
+	if hasCRDs(loaded) {
+		// The operator has just applied them.
+		s.cluster.readAgain()
+		if configuration.Capabilities, err = s.cluster.capabilities(); err != nil {
+			return "", err
+		}
+	}
 	result, err := client.RunWithContext(ctx, flags.Arg(0), loaded, given)
 	if err != nil {
 		return "", fmt.Errorf("UPGRADE FAILED: %w", err)
@@ -132,6 +151,7 @@ func firstInstall(upgrade *action.Upgrade, configuration *action.Configuration, 
 	install.WaitOptions = upgrade.WaitOptions
 	install.WaitForJobs = upgrade.WaitForJobs
 	install.DisableOpenAPIValidation = upgrade.DisableOpenAPIValidation
+	install.SkipCRDs = upgrade.SkipCRDs
 	install.HideNotes = upgrade.HideNotes
 	install.Description = upgrade.Description
 	install.Labels = upgrade.Labels
@@ -188,11 +208,18 @@ func uninstall(s *session, args []string) (string, error) {
 	flags := newFlags()
 	flags.StringVar((*string)(&client.WaitStrategy), "wait", string(kube.HookOnlyStrategy), "")
 	flags.DurationVar(&client.Timeout, "timeout", 5*time.Minute, "")
-	if _, err := s.parse(flags, args, 1, configuration); err != nil {
+	revisions, err := s.parse(flags, args, 1, configuration)
+	if err != nil {
+		return "", err
+	}
+	if _, err := revisions.revisions(); err != nil {
+		return "", err
+	}
+	if err := revisions.prepare(); err != nil {
 		return "", err
 	}
 	client.WaitOptions = s.waitOptions()
-	_, err := client.Run(flags.Arg(0))
+	_, err = client.Run(flags.Arg(0))
 	return "", err
 }
 

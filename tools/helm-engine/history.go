@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	apiv1 "k8s.io/api/core/v1"
@@ -10,6 +11,7 @@ import (
 	corev1 "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	"helm.sh/helm/v4/pkg/release"
+	"helm.sh/helm/v4/pkg/release/common"
 	releasev1 "helm.sh/helm/v4/pkg/release/v1"
 	"helm.sh/helm/v4/pkg/storage/driver"
 )
@@ -23,6 +25,14 @@ type history struct {
 	read    bool
 	kept    []release.Releaser
 	created atomic.Bool
+	// Own is the revision that this action has created.
+	own *releasev1.Release
+	// Patched tells that the action wrote an object without server-side apply.
+	patched atomic.Bool
+	// OnlyRecorded is set if the action renders nothing, so that every manifest is from an earlier revision.
+	onlyRecorded bool
+	// Prepare is called right before the action creates its revision.
+	prepare func() error
 	// Approve is asked before an upgrade creates its revision: nothing is applied earlier.
 	approve func(*releasev1.Release) error
 }
@@ -94,8 +104,43 @@ func (h *history) Create(key string, revision release.Releaser) error {
 			return err
 		}
 	}
+	if err := h.prepare(); err != nil {
+		return err
+	}
+	h.own = revision.(*releasev1.Release)
 	h.created.Store(true)
 	return h.Secrets.Create(key, revision)
+}
+
+// Update records if the action patched an object, so that later ones take over its fields.
+func (h *history) Update(key string, revision release.Releaser) error {
+	if h.patched.Load() && revision == h.own {
+		h.own.ApplyMethod = string(releasev1.ApplyMethodClientSideApply)
+	}
+	return h.Secrets.Update(key, revision)
+}
+
+// Origin tells whether a manifest is from an earlier revision, and whether this action applies it again.
+func (h *history) origin(manifest string) (recorded, toApply bool) {
+	recorded = h.onlyRecorded || slices.ContainsFunc(h.kept, func(revision release.Releaser) bool {
+		return revision.(*releasev1.Release).Manifest == manifest
+	})
+	return recorded, h.own != nil && h.own.Manifest == manifest
+}
+
+// FailedSinceDeployed returns the revisions that failed after the last one that was deployed.
+func (h *history) failedSinceDeployed() []*releasev1.Release {
+	deployed := 0
+	var failed []*releasev1.Release
+	for _, kept := range h.kept {
+		switch revision := kept.(*releasev1.Release); revision.Info.Status {
+		case common.StatusDeployed:
+			deployed = max(deployed, revision.Version)
+		case common.StatusFailed:
+			failed = append(failed, revision)
+		}
+	}
+	return slices.DeleteFunc(failed, func(revision *releasev1.Release) bool { return revision.Version < deployed })
 }
 
 // Delete does not read the revision first; Helm does not use what this returns.

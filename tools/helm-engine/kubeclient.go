@@ -1,37 +1,30 @@
 package main
 
 import (
-	"errors"
-	"fmt"
+	"bytes"
 	"io"
-	"strings"
-	"sync"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/cli-runtime/pkg/resource"
-	"k8s.io/client-go/util/retry"
+	"k8s.io/client-go/kubernetes"
 
 	"helm.sh/helm/v4/pkg/kube"
 )
 
-// KubeClient is Helm's client with fewer requests. Whatever it does not do itself, Helm does.
+// KubeClient is Helm's client with fewer requests, and with a way out where Helm's gets stuck. Whatever it does not do
+// itself, Helm does.
 type kubeClient struct {
 	*kube.Client
+	clients kubernetes.Interface
 	session *session
 	history *history
-	// Upgrading is set for upgrades, and not for rollbacks, for which Helm always looks for fields of Helm 3.
-	upgrading bool
-}
-
-func newKubeClient(own *session, revisions *history) *kubeClient {
-	client := kube.New(own)
-	client.Namespace = own.namespace
-	return &kubeClient{Client: client, session: own, history: revisions}
+	// Rendering is set until Helm has read the manifest that it rendered, which is the first one that an upgrade reads.
+	rendering bool
+	// Unawaited has patterns of the form KIND/NAME for objects that need not become ready.
+	unawaited           []string
+	ignoreUnknownFields bool
 }
 
 // IsReachable needs no request: the next one shows it.
@@ -58,31 +51,50 @@ func (c *kubeClient) GetWaiterWithOptions(strategy kube.WaitStrategy, options ..
 	if err != nil {
 		return nil, err
 	}
-	return &waiter{Waiter: helms, session: c.session}, nil
+	return &waiter{Waiter: helms, client: c}, nil
 }
 
-// Update applies objects without reading them first, those of one kind at the same time. Releases that Helm 3 applied
-// take Helm's own path, which takes over their fields. Deletions are always Helm's.
+// Build reads a manifest. Only one from Helm's storage may name API versions that are no longer served.
+func (c *kubeClient) Build(reader io.Reader, validate bool) (kube.ResourceList, error) {
+	text, err := io.ReadAll(reader)
+	if err != nil {
+		return nil, err
+	}
+	objects, err := c.Client.Build(bytes.NewReader(text), validate)
+	rendered := c.rendering
+	c.rendering = false
+	if err == nil || rendered {
+		return objects, err
+	}
+	recorded, toApply := c.history.origin(string(text))
+	if !recorded {
+		return objects, err
+	}
+	return c.buildRecorded(string(text), toApply)
+}
+
+// Create applies the objects of a first revision, of a hook, or of a chart's folder crds.
+func (c *kubeClient) Create(objects kube.ResourceList, _ ...kube.ClientCreateOption) (*kube.Result, error) {
+	if err := c.clearHooks(objects); err != nil {
+		return nil, err
+	}
+	return &kube.Result{Created: objects}, c.applier(nil, false).all(objects)
+}
+
+// Update applies objects without reading them first. Deletions are Helm's.
 func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.ClientUpdateOption) (*kube.Result, error) {
-	if !c.upgrading || !c.history.appliedByServer() {
-		return c.Client.Update(original, target, options...)
-	}
 	result := &kube.Result{Updated: target}
-	var failures []string
-	for start := 0; start < len(target); {
-		end := start + 1
-		for end < len(target) && kindOf(target[end]) == kindOf(target[start]) {
-			end++
-		}
-		for _, err := range applyAll(target[start:end]) {
-			failures = append(failures, err.Error())
-		}
-		start = end
+	leftovers, err := c.leftovers(original, target)
+	if err != nil {
+		return result, err
 	}
-	if len(failures) > 0 {
-		return result, errors.New(strings.Join(failures, " && "))
+	if err := c.keepReplicas(original, target); err != nil {
+		return result, err
 	}
-	removed := original.Difference(target)
+	if err := c.applier(original, !c.history.appliedByServer()).all(target); err != nil {
+		return result, err
+	}
+	removed := append(original.Difference(target), leftovers...)
 	if len(removed) == 0 {
 		return result, nil
 	}
@@ -91,48 +103,11 @@ func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.
 	return result, err
 }
 
-func kindOf(info *resource.Info) string { return info.Object.GetObjectKind().GroupVersionKind().Kind }
-
-func applyAll(objects kube.ResourceList) []error {
-	results := make([]error, len(objects))
-	var all sync.WaitGroup
-	for i, object := range objects {
-		all.Go(func() {
-			results[i] = retry.OnError(retry.DefaultRetry, quotaChanged, func() error { return apply(object) })
-		})
-	}
-	all.Wait()
-	var failures []error
-	for _, err := range results {
-		if err != nil {
-			failures = append(failures, err)
-		}
-	}
-	return failures
+func (c *kubeClient) applier(original kube.ResourceList, migrate bool) *applier {
+	patched := func() { c.history.patched.Store(true) }
+	return &applier{original: original, migrate: migrate, ignoreUnknownFields: c.ignoreUnknownFields, patched: patched}
 }
 
-// Apply is what Helm does with --server-side and --force-conflicts.
-func apply(target *resource.Info) error {
-	data, err := runtime.Encode(unstructured.UnstructuredJSONScheme, target.Object)
-	if err != nil {
-		return fmt.Errorf("failed to encode object %s: %w", describe(target), err)
-	}
-	force := true
-	helper := resource.NewHelper(target.Client, target.Mapping).
-		WithFieldManager(kube.ManagedFieldsManager).
-		WithFieldValidation(metav1.FieldValidationStrict)
-	applied, err := helper.Patch(target.Namespace, target.Name, types.ApplyPatchType, data, &metav1.PatchOptions{Force: &force})
-	if err != nil {
-		return fmt.Errorf("server-side apply failed for object %s: %w", describe(target), err)
-	}
-	return target.Refresh(applied, true)
-}
-
-func describe(info *resource.Info) string {
-	return fmt.Sprintf("%s/%s %s", info.Namespace, info.Name, info.Mapping.GroupVersionKind.String())
-}
-
-// QuotaChanged tells that somebody else used the quota at the same time.
-func quotaChanged(err error) bool {
-	return apierrors.IsConflict(err) && strings.Contains(err.Error(), "on resourcequotas")
+func definesAPIs(objects kube.ResourceList) bool {
+	return slices.ContainsFunc(objects, func(info *resource.Info) bool { return kindOf(info) == "CustomResourceDefinition" })
 }

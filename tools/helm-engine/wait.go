@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/fluxcd/cli-utils/pkg/kstatus/status"
@@ -18,71 +21,92 @@ import (
 // How long to wait before an object is read again after an error.
 const readAgain = 500 * time.Millisecond
 
-// Groups of objects that show by themselves, and right after they were applied, whether they are ready. All others are
-// left to Helm, and so are the kinds below: Helm looks at their pods, too.
-var (
-	plainGroups = map[string]bool{
-		"": true, "apps": true, "autoscaling": true, "batch": true, "networking.k8s.io": true, "policy": true,
-		"rbac.authorization.k8s.io": true,
-	}
-	kindsWithPods = map[string]bool{"ReplicaSet": true, "ReplicationController": true, "StatefulSet": true}
-	workloads     = map[string]bool{"DaemonSet": true, "Deployment": true, "Job": true, "Pod": true}
-)
+// Objects of these kinds, and custom resources, can stop being ready while others are waited for.
+var workloads = map[string]bool{"DaemonSet": true, "Deployment": true, "Pod": true, "StatefulSet": true}
 
 // Waiter waits for objects by watching just them. Helm lists and watches all objects of their kinds, and lists the pods
 // and ReplicaSets of a Deployment after each of its changes, without using them.
 type waiter struct {
 	kube.Waiter
-	session *session
+	client *kubeClient
 }
 
 type change struct {
 	object int
 	result status.Result
+	// Final tells that later changes of the object do not count.
+	final bool
 }
 
 // WaitWithJobs waits until all objects are ready and all Jobs have completed, or failed.
 func (w *waiter) WaitWithJobs(resources kube.ResourceList, timeout time.Duration) error {
-	var objects kube.ResourceList
-	for _, info := range resources {
-		kind := info.Mapping.GroupVersionKind
-		_, readable := info.Object.(*unstructured.Unstructured)
-		if !readable || !plainGroups[kind.Group] || kindsWithPods[kind.Kind] {
-			return w.Waiter.WaitWithJobs(resources, timeout)
-		}
-		if !paused(info) {
-			objects = append(objects, info)
-		}
+	if definesAPIs(resources) {
+		// The next component may look for them.
+		defer w.client.session.cluster.readAgain()
 	}
+	objects := resources.Filter(w.awaits)
 	results := make([]status.Result, len(objects))
 	for i, info := range objects {
-		results[i] = statusOf(info.Object.(*unstructured.Unstructured))
+		results[i] = statusOf(contentOf(info))
 	}
 	if settled(results) {
 		return problems(objects, results, nil)
 	}
-	ctx, cancel := context.WithTimeout(w.session.ctx, timeout)
+	ctx, cancel := context.WithTimeout(w.client.session.ctx, timeout)
 	defer cancel()
 	changes := make(chan change)
 	for i, info := range objects {
-		if results[i].Status != status.CurrentStatus || workloads[info.Mapping.GroupVersionKind.Kind] {
-			go follow(ctx, info, func(result status.Result) {
-				select {
-				case changes <- change{i, result}:
-				case <-ctx.Done():
-				}
-			})
-		}
+		w.observe(ctx, info, results[i], func(result status.Result, final bool) {
+			select {
+			case changes <- change{i, result, final}:
+			case <-ctx.Done():
+			}
+		})
 	}
+	final := make([]bool, len(objects))
 	for !settled(results) {
 		select {
 		case found := <-changes:
-			results[found.object] = found.result
+			if !final[found.object] {
+				results[found.object], final[found.object] = found.result, found.final
+			}
 		case <-ctx.Done():
 			return problems(objects, results, ctx.Err())
 		}
 	}
 	return problems(objects, results, nil)
+}
+
+func (w *waiter) awaits(info *resource.Info) bool {
+	return !slices.ContainsFunc(w.client.unawaited, func(pattern string) bool {
+		matches, _ := path.Match(pattern, kindOf(info)+"/"+info.Name)
+		return matches
+	})
+}
+
+// Observe begins to report the changes of an object that had this status when it was applied.
+func (w *waiter) observe(ctx context.Context, info *resource.Info, applied status.Result, report func(status.Result, bool)) {
+	kind, ready := info.Mapping.GroupVersionKind, applied.Status == status.CurrentStatus
+	custom := strings.Contains(kind.Group, ".") && !strings.HasSuffix(kind.Group, ".k8s.io")
+	if ready && !workloads[kind.Kind] && !custom {
+		return
+	}
+	go follow(ctx, info, func(result status.Result) {
+		// A Job with a time to live is deleted after its end.
+		ended := result.Status == status.CurrentStatus || result.Status == status.FailedStatus
+		report(result, ended && kind.Kind == "Job")
+	})
+	switch {
+	case ready:
+	case kind.GroupKind().String() == "StatefulSet.apps":
+		go replaceStuckPods(ctx, w.client.clients, info.Namespace, info.Name)
+	case kind.GroupKind().String() == "PersistentVolumeClaim" && applied.Status == status.InProgressStatus:
+		go func() {
+			if waitsForConsumer(ctx, w.client.clients, contentOf(info)) {
+				report(current("It waits for its first pod"), true)
+			}
+		}()
+	}
 }
 
 // Settled tells that nothing is left to wait for. An object that has failed stays so until somebody changes it.
@@ -163,41 +187,4 @@ func pause(ctx context.Context) {
 	case <-time.After(readAgain):
 	case <-ctx.Done():
 	}
-}
-
-func statusOf(object *unstructured.Unstructured) status.Result {
-	if object.GetKind() == "Job" {
-		return jobStatus(object)
-	}
-	result, err := status.Compute(object)
-	if err != nil {
-		return status.Result{Status: status.UnknownStatus, Message: err.Error()}
-	}
-	return *result
-}
-
-// JobStatus is ready when a Job has completed; for kstatus it is when the Job has started.
-func jobStatus(job *unstructured.Unstructured) status.Result {
-	object, err := status.GetObjectWithConditions(job.Object)
-	if err != nil {
-		return status.Result{Status: status.UnknownStatus, Message: err.Error()}
-	}
-	for _, condition := range object.Status.Conditions {
-		if condition.Status == "True" && condition.Type == "Complete" {
-			return status.Result{Status: status.CurrentStatus, Message: "Job Completed"}
-		}
-		if condition.Status == "True" && condition.Type == "Failed" {
-			return status.Result{Status: status.FailedStatus, Message: "Job Failed"}
-		}
-	}
-	return status.Result{Status: status.InProgressStatus, Message: "Job in progress"}
-}
-
-func paused(info *resource.Info) bool {
-	object, ok := info.Object.(*unstructured.Unstructured)
-	if !ok || info.Mapping.GroupVersionKind.Kind != "Deployment" {
-		return false
-	}
-	found, _, _ := unstructured.NestedBool(object.Object, "spec", "paused")
-	return found
 }

@@ -6,18 +6,22 @@ from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any
 
 from lockflight.adapters import charts, post_renderer
 from lockflight.adapters.api_client import KubeClient, items_of, path_of
+from lockflight.adapters.helm_definitions import Definitions, definitions_in
 from lockflight.adapters.helm_engine import Approve, HelmCommands
 from lockflight.adapters.helm_messages import (
     failure_message,
     failure_summary,
     one_line,
+    refused_definitions_result,
     refused_result,
     revision_of,
     unapproved_result,
+    with_kept_definitions,
 )
 from lockflight.adapters.helm_program import Capabilities, HelmEnvironment, discover
 from lockflight.adapters.helm_render import HelmRenderer, delete_leftovers, working_folder
@@ -26,10 +30,11 @@ from lockflight.adapters.process import Finished, finish_despite_cancellation
 from lockflight.adapters.target import PodLogs
 from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
+from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.terms.plan import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
 from lockflight.ports.charts import CacheError, ChartError
-from lockflight.ports.errors import PortError
-from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
+from lockflight.ports.errors import PortError, RefusedError
+from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
 from lockflight.ports.operator import Clock
 
 _LONGEST_WARNING = 500
@@ -73,6 +78,7 @@ class HelmCli:
         self._client = client
         self._clock = clock
         self._storage = HelmStorage(client)
+        self._definitions = Definitions(client)
         self._logs = PodLogs(client)
         self._history_max = history_max
         self._check_lease = check_lease
@@ -136,6 +142,7 @@ class HelmCli:
         *,
         hooks: bool = True,
         contents: str = "",
+        options: ApplyOptions = DEFAULT_OPTIONS,
     ) -> HelmResult:
         """Roll back to ``revision``, keep its labels, and wait until ready."""
         if contents:
@@ -153,7 +160,7 @@ class HelmCli:
             *self._applying(timeout),
         ]
         return await self._one_at_a_time(
-            namespace, helm_release, self._run_revision_action(namespace, helm_release, argv, timeout)
+            namespace, helm_release, self._run_revision_action(namespace, helm_release, argv, timeout, options=options)
         )
 
     async def uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
@@ -211,6 +218,7 @@ class HelmCli:
                 plan = folder / "plan.json"
                 with charts.disk(folder.parent):
                     post_renderer.write_plan(plan, images, job.approved, job.namespace, job.revision)
+                definitions = await self._apply_definitions(job, folder / "chart.tgz")
                 argv = [
                     "upgrade",
                     job.helm_release,
@@ -220,6 +228,7 @@ class HelmCli:
                     "--reset-values",
                     *("--values", str(folder / "values.json")),
                     *("--post-renderer", post_renderer.PLUGIN, "--post-renderer-args", str(plan)),
+                    *(("--skip-crds",) if definitions else ()),
                     *_labels(job.labels),
                     *("--description", job.description),
                     "--disable-openapi-validation",
@@ -229,18 +238,39 @@ class HelmCli:
                 ]
                 approval = _Approval(job)
                 result = await self._run_revision_action(
-                    job.namespace, job.helm_release, argv, job.timeout, labels=job.labels, approve=approval.refuse
+                    job.namespace,
+                    job.helm_release,
+                    argv,
+                    job.timeout,
+                    labels=job.labels,
+                    approve=approval.refuse,
+                    options=job.options,
                 )
                 difference = approval.difference or post_renderer.refusal(plan)
-                if difference is None:
-                    return result
-                # The cluster may have other APIs than when the chart was planned.
-                self._capabilities = None
-                return unapproved_result(difference)
+                if difference is not None:
+                    # The cluster may have other APIs than when the chart was planned.
+                    self._capabilities = None
+                    result = unapproved_result(difference)
+                return with_kept_definitions(result) if definitions and not job.keep_definitions else result
         except CacheError:
             raise
-        except ChartError as problem:
-            return refused_result(str(problem))
+        except ChartError as error:
+            return refused_result(str(error))
+        except _DefinitionsError as error:
+            return refused_definitions_result(str(error))
+
+    async def _apply_definitions(self, job: HelmJob, archive: Path) -> bool:
+        """Apply the approved objects of the chart's folder crds. Returns whether it has any. Raises PortError."""
+        if not any(map(is_definition, job.approved.planned)):
+            return False
+        objects = await asyncio.to_thread(lambda: definitions_in(archive.read_bytes(), job.approved.planned))
+        if objects:
+            self._check_lease()
+            try:
+                await self._definitions.apply(job.namespace, objects, only_missing=job.keep_definitions)
+            except RefusedError as error:
+                raise _DefinitionsError(str(error)) from error
+        return bool(objects)
 
     async def _uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
         # Without --ignore-not-found, which reports success for all errors of reading Helm's storage.
@@ -283,6 +313,7 @@ class HelmCli:
         *,
         labels: Mapping[str, str] | None = None,
         approve: Approve | None = None,
+        options: ApplyOptions = DEFAULT_OPTIONS,
     ) -> HelmResult:
         """Run an action that creates revisions, without leaving any of them pending.
 
@@ -304,12 +335,16 @@ class HelmCli:
         started = datetime.now(UTC)
         own = _OwnRevision(argv[0], before.revision if before else 0, (labels or {}).get(PROMOTION_LABEL, ""))
         try:
-            result = await self._run(namespace, argv, timeout, listed_version=listed_version, approve=approve)
+            result = await self._run(
+                namespace, argv, timeout, listed_version=listed_version, approve=approve, options=options
+            )
             if result.interrupted:
                 # Another action may be the cause, so this one is repeated in a process of its own.
                 own_revision = await self._fail_pending_revision(namespace, helm_release, own)
                 own = replace(own, before=max(own.before, own_revision))
-                result = await self._run(namespace, argv, timeout, separate_process=True, approve=approve)
+                result = await self._run(
+                    namespace, argv, timeout, separate_process=True, approve=approve, options=options
+                )
         except asyncio.CancelledError:
             await finish_despite_cancellation(self._fail_pending_revision(namespace, helm_release, own))
             raise
@@ -378,6 +413,7 @@ class HelmCli:
         separate_process: bool = False,
         listed_version: str = "",
         approve: Approve | None = None,
+        options: ApplyOptions = DEFAULT_OPTIONS,
     ) -> Finished:
         args = [
             *argv,
@@ -394,6 +430,7 @@ class HelmCli:
                 separate_process=separate_process,
                 listed_version=listed_version,
                 approve=approve,
+                engine_args=_engine_args(options, self._capabilities[1].digest if self._capabilities else ""),
             )
         finally:
             _, helm_release, *_ = argv
@@ -416,6 +453,10 @@ class HelmCli:
         if self._capabilities is None or now - self._capabilities[0] >= _CAPABILITIES_FOR:
             self._capabilities = (now, await discover(self._client))
         return self._capabilities[1]
+
+
+class _DefinitionsError(Exception):
+    """The API server refused an object of the chart's folder crds."""
 
 
 @dataclass(slots=True)
@@ -445,6 +486,12 @@ class _OwnRevision:
         if self.action == "uninstall":
             return revision.revision == self.before
         return revision.revision == self.before + 1 and self.promotion in ("", revision.promotion_uid)
+
+
+def _engine_args(options: ApplyOptions, apis: str) -> Sequence[str]:
+    """``apis`` is a digest: when it changes, the engine reads the cluster's APIs again."""
+    ignore = ("--ignore-unknown-fields",) if options.ignore_unknown_fields else ()
+    return (f"--apis={apis}", *ignore, *(f"--no-wait-for={pattern}" for pattern in options.no_wait_for))
 
 
 def _labels(labels: Mapping[str, str]) -> Sequence[str]:

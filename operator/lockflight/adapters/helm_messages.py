@@ -1,6 +1,7 @@
 """Turns Helm's output into messages: what failed, and what to do about it."""
 
 import re
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -16,7 +17,15 @@ _HOW_TO_GRANT = (
 )
 _FORBIDDEN = 'User "lockflight:deployer:'
 _DEADLINE = "context deadline exceeded"
-
+_UNKNOWN_FIELD = re.compile(r'unknown field "|field not declared in schema')
+_HOW_TO_IGNORE = "correct the chart or its values, or set spec.helm.unknownFields: Ignore in the Environment"
+_ERROR_LINE = re.compile(r"^Error: ", re.MULTILINE)
+_ACTION = re.compile(r"^(?:(?:UPGRADE|INSTALLATION) FAILED: |release \S+ failed: |failed to create resource: )+")
+_APPLY_FAILED = re.compile(r"server-side apply failed for object [^/\s]*/(?P<name>\S+) \S+, Kind=(?P<kind>\w+): ")
+_OBJECT_AGAIN = re.compile(r'(?<=: )[\w.-]+ "[^"]*" is invalid: ')
+_VALUE = re.compile(r'(?:Invalid|Duplicate|Unsupported) value: (?=[\[{"&]|\w+[.\[])')
+_MAX_VALUE_LENGTH = 120
+_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|[\[\]{}()]|: ')
 
 DEBUG_HINT = "Use --debug flag to render out invalid YAML"
 
@@ -33,12 +42,28 @@ def failure_message(result: Finished, timeout: timedelta) -> str:
     error = error.replace(_DEADLINE, f"after {format_duration(timeout)}, its timeout")
     if _FORBIDDEN in error:
         error += f": {_HOW_TO_GRANT}"
+    if _UNKNOWN_FIELD.search(error):
+        error += f": {_HOW_TO_IGNORE}"
     return error or f"helm ended with code {result.code}"
 
 
 def refused_result(message: str) -> HelmResult:
     """Helm was not started; the message is from Lockflight."""
     return HelmResult(HelmOutcome.FAILED, message, summary=message)
+
+
+def refused_definitions_result(error: str) -> HelmResult:
+    """Helm was not started. A chart's folder crds has no templates, so the error cannot contain values."""
+    advice = f": {_HOW_TO_GRANT}" if _FORBIDDEN in error else ""
+    return refused_result(f"{_shortened(error)}{advice}; CRDs of the folder crds that were applied before stay")
+
+
+def with_kept_definitions(result: HelmResult) -> HelmResult:
+    """The result of an action before which the chart's folder crds was applied, which no rollback undoes."""
+    if result.outcome is HelmOutcome.SUCCEEDED:
+        return result
+    note = " (the CRDs of the folder crds were applied before, and stay)"
+    return replace(result, message=result.message + note, summary=result.summary and result.summary + note)
 
 
 def unapproved_result(difference: str) -> HelmResult:
@@ -60,6 +85,8 @@ def failure_summary(result: Finished, timeout: timedelta, warning: str = "") -> 
     waiting = [match[0] for match in _NOT_READY.finditer(error)]
     if result.timed_out or _DEADLINE in error or waiting:
         return "; ".join([f"it was not ready within {format_duration(timeout)}", *waiting[:5]]) + warning
+    if _UNKNOWN_FIELD.search(error):
+        return f"an object has a field that the API server does not know: {_HOW_TO_IGNORE}"
     return ""
 
 
@@ -70,11 +97,44 @@ _NOT_READY = re.compile(r"resource [\w./-]{1,300} not ready\. status: \w+(?:, me
 
 
 def error_message(result: Finished, folder: Path | None) -> str:
-    """Helm's error message without log lines and the name of our folder, limited in length."""
-    error = result.err.rpartition("Error: ")[2].strip()
+    """Helm's error message, object and cause first, without log lines and the name of our folder, limited in length."""
+    *before, error = _ERROR_LINE.split(result.err.strip(), maxsplit=1)
+    if not before and len(error) > _MAX_ERROR_LENGTH:
+        # Of the helm program's output, only the end is kept.
+        cause = re.split(r"[}\]\"]: (?=[A-Za-z])", error)[-1]
+        error = f"Helm's error is too long to be read whole, and ends with: {cause[-_MAX_VALUE_LENGTH * 2 :]}"
     if folder is not None:
         error = error.replace(f"{folder}/", "")
-    return error.encode()[-_MAX_ERROR_LENGTH:].decode(errors="ignore")
+    return _shortened(_APPLY_FAILED.sub(r"\g<kind> \g<name>: ", _ACTION.sub("", error)))
+
+
+def _shortened(error: str) -> str:
+    """The error without the whole objects that the API server quotes. If it is still too long, its middle is cut."""
+    error = _OBJECT_AGAIN.sub("", error)
+    parts, position = [], 0
+    while (value := _VALUE.search(error, position)) is not None:
+        end = _end_of_value(error, value.end())
+        parts.append(
+            error[position:end] if end - value.end() <= _MAX_VALUE_LENGTH else f"{error[position : value.end()]}…"
+        )
+        position = end
+    text = "".join((*parts, error[position:])).encode()
+    if len(text) <= _MAX_ERROR_LENGTH:
+        return text.decode()
+    # The cause is at the end of a chain of templates.
+    tail = _MAX_ERROR_LENGTH // 4
+    head = _MAX_ERROR_LENGTH - tail - len(" … ".encode())
+    return f"{text[:head].decode(errors='ignore')} … {text[-tail:].decode(errors='ignore')}"
+
+
+def _end_of_value(error: str, start: int) -> int:
+    """Where a quoted text, a JSON document, or a Go value ends: at the first colon outside of it."""
+    depth = 0
+    for token in _TOKEN.finditer(error, start):
+        depth += (token[0] in "[{(") - (token[0] in "]})")
+        if depth < 0 or (depth == 0 and token[0] == ": "):
+            return token.start()
+    return len(error)
 
 
 def one_line(text: str) -> str:

@@ -195,16 +195,26 @@ def _recorded(text: str, uid: str) -> Recorded:
     """Chart, values and manifests of a revision. Raises ValueError and similar errors if it is not a Helm release."""
     release = _unpacked(text)
     metadata = release["chart"]["metadata"]
-    rendered = split(
-        release.get("manifest") or "", *(hook.get("manifest") or "" for hook in release.get("hooks") or ())
-    )
+    hooks = release.get("hooks") or ()
+    began = (release.get("info") or {}).get("last_deployed")
+    rendered = split(release.get("manifest") or "", *(hook.get("manifest") or "" for hook in hooks))
+    objects = (*rendered.objects, *rendered.hooks)
+    idle = split(*(hook.get("manifest") or "" for hook in hooks if not _ran_since(hook, began)))
+    idle_objects = (*idle.objects, *idle.hooks)
     return Recorded(
         chart=str(metadata["name"]),
         chart_version=str(metadata["version"]),
         values=release.get("config") or {},
-        objects=(*rendered.objects, *rendered.hooks),
+        objects=objects,
         contents=_contents(release, uid),
+        idle_hooks=tuple(obj for obj in objects if obj in idle_objects),
     )
+
+
+def _ran_since(hook: Mapping[str, Any], began: str | None) -> bool:
+    """Whether the hook ran for this revision. A rollback copies the times of the revision that it returns to."""
+    started = (hook.get("last_run") or {}).get("started_at")
+    return bool(started and (not began or datetime.fromisoformat(started) >= datetime.fromisoformat(began)))
 
 
 def _contents(release: Mapping[str, Any], uid: str) -> str:

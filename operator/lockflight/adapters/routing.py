@@ -13,7 +13,7 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.ports.errors import PortError, UnreachableError
-from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
+from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
 from lockflight.ports.kubernetes import JobResult, Live
 
 
@@ -166,10 +166,13 @@ class AnyHelm:
         *,
         hooks: bool = True,
         contents: str = "",
+        options: ApplyOptions = DEFAULT_OPTIONS,
     ) -> HelmResult:
         """Roll back."""
         helm, name = self._helm_of(namespace)
-        result = await helm.rollback(name, helm_release, revision, timeout, hooks=hooks, contents=contents)
+        result = await helm.rollback(
+            name, helm_release, revision, timeout, hooks=hooks, contents=contents, options=options
+        )
         return await self._check_connection(namespace, result)
 
     async def uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:

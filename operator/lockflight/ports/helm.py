@@ -4,7 +4,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import StrEnum
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
@@ -23,7 +23,7 @@ class HelmOutcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HelmResult:
-    """The result of a Helm action. ``message`` is the end of Helm's output, without secret values."""
+    """The result of a Helm action. ``message`` is Helm's error, without secret values."""
 
     outcome: HelmOutcome
     message: str = ""
@@ -32,6 +32,18 @@ class HelmResult:
     """For a test: the end of its pods' logs, if they still exist. May contain secret values."""
     summary: str = ""
     """A description of the failure without Helm's output, so that it cannot contain values."""
+
+
+@dataclass(frozen=True, slots=True)
+class ApplyOptions:
+    """What an environment allows beyond the defaults when objects are applied."""
+
+    ignore_unknown_fields: bool = False
+    no_wait_for: tuple[str, ...] = ()
+    """Patterns of the form KIND/NAME for objects that need not become ready."""
+
+
+DEFAULT_OPTIONS: Final = ApplyOptions()
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +66,9 @@ class HelmJob:
     """APIs that the cluster has only once the components before are deployed."""
     approved: ApprovedObjects = NOTHING_APPROVED
     """Helm applies nothing unless it renders exactly this. Rendering ignores it."""
+    options: ApplyOptions = DEFAULT_OPTIONS
+    keep_definitions: bool = False
+    """Whether existing objects of the chart's folder crds stay as they are. Older CRDs could make data unreadable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +89,14 @@ class Recorded:
     objects: tuple[Mapping[str, Any], ...]
     contents: str = ""
     """Digest of what a rollback would apply. Includes the UID of Helm's Secret so that values cannot be guessed."""
+    idle_hooks: tuple[Mapping[str, Any], ...] = ()
+    """The hooks and tests among ``objects`` that did not run for this revision. Live ones are from an earlier one."""
+
+    @property
+    def applied(self) -> tuple[Mapping[str, Any], ...]:
+        """The objects that Helm applied for this revision."""
+        idle = set(map(id, self.idle_hooks))
+        return tuple(obj for obj in self.objects if id(obj) not in idle)
 
 
 class RenderError(PortError):
@@ -134,6 +157,7 @@ class Helm(Protocol):
         *,
         hooks: bool = True,
         contents: str = "",
+        options: ApplyOptions = DEFAULT_OPTIONS,
     ) -> HelmResult:
         """Roll back to ``revision`` and wait until ready, by default with the chart's rollback ``hooks``.
 

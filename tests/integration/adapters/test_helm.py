@@ -117,7 +117,7 @@ async def test_every_request_uses_the_virtual_deployer(cluster: ClusterLike, sho
 
 
 @pytest.mark.parametrize("shop", ["engine"], indirect=True)
-async def test_an_upgrade_of_four_objects_takes_nine_requests(cluster: ClusterLike, shop: Shop) -> None:
+async def test_an_upgrade_of_four_objects_takes_ten_requests(cluster: ClusterLike, shop: Shop) -> None:
     await upgrade(shop.helm, shop.job)
     before = {event["auditID"] for event in audited(cluster, shop.job.namespace)}
     image = "registry.example/sample@sha256:" + "b" * 64
@@ -129,6 +129,7 @@ async def test_an_upgrade_of_four_objects_takes_nine_requests(cluster: ClusterLi
     }
     assert sorted(asked.values()) == [
         "create secrets",
+        "list horizontalpodautoscalers",
         "list secrets",
         "patch configmaps",
         "patch deployments",

@@ -28,6 +28,7 @@ from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import HelmStatus, PlannedComponent, Revision, short_digest
+from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
@@ -73,10 +74,14 @@ async def execute(
         return None
     s = gathered.snapshot
     await seal_intent(run, gathered, obsolete_helm_releases(s.revisions, run.release, s.releases_by_name))
-    stopped = await _apply_components(run, _rollback_revisions(s), resumed=resumed)
-    if isinstance(stopped, Pause):
-        return stopped.until
-    failure = stopped or await compare_applied(run) or await verify(run)
+    try:
+        stopped = await _apply_components(run, _rollback_revisions(s), resumed=resumed)
+        if isinstance(stopped, Pause):
+            return stopped.until
+        failure = stopped or await compare_applied(run) or await verify(run)
+    except RefusedError as error:
+        # Trying again would not help.
+        failure = Failure(run.shown(f"the API server refused a request: {error}"))
     if failure is not None:
         await remediate(run, failure)
         return None
@@ -233,7 +238,7 @@ async def _note_deployed(
     run.note(component.name, "Deployed", revision=revision, message=message, contents=contents)
     if recorded is None:
         return None
-    run.applied[component.name] = comparable_objects(recorded.objects)
+    run.applied[component.name] = comparable_objects(recorded.applied)
     if run.promotion.spec.action is Action.ROLLBACK:
         return None
     approval = run.planned.approved[component.name]
@@ -279,7 +284,8 @@ async def _upgrade_job(run: PlannedRun, component: PlannedComponent) -> HelmJob 
         return approved
     approved = await limit_secrets(run, component, approved)
     planned, release, promotion = run.planned, run.release, run.promotion
-    return helm_job(planned, component, release, promotion, run.timeout, revision=revision, approved=approved)
+    job = helm_job(planned, component, release, promotion, run.timeout, revision=revision, approved=approved)
+    return replace(job, keep_definitions=promotion.spec.action is Action.ROLLBACK)
 
 
 async def _run_helm(run: PlannedRun, component: PlannedComponent, action: HelmJob | Revision) -> HelmResult:

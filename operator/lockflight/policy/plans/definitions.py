@@ -1,0 +1,80 @@
+"""CustomResourceDefinitions from a chart's folder ``crds``.
+
+Helm's record does not have them, so the live objects tell what runs. Each has the digest of its manifest in a label.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from lockflight.api.common import GROUP
+from lockflight.policy.plans.footprint import build_footprint
+from lockflight.policy.terms.plan import Footprint, Plan, Ref
+
+Manifest = Mapping[str, Any]
+
+KIND: Final = "CustomResourceDefinition"
+DIGEST_LABEL: Final = f"{GROUP}/manifest-digest"
+_API_VERSION: Final = "apiextensions.k8s.io/v1"
+
+
+def is_definition(obj: Manifest) -> bool:
+    """Whether the object is a CustomResourceDefinition."""
+    return obj.get("kind") == KIND
+
+
+def with_digest_label(definition: Manifest) -> Manifest:
+    """The definition as it is applied."""
+    footprint = build_footprint(name="", chart="", chart_version="", values={}, objects=[definition], key=b"")
+    (digest,) = footprint.objects.values()
+    metadata = definition["metadata"]
+    return {**definition, "metadata": {**metadata, "labels": {**(metadata.get("labels") or {}), DIGEST_LABEL: digest}}}
+
+
+def unrecorded_definitions(running: Sequence[Footprint], plan: Plan) -> tuple[Ref, ...]:
+    """The planned definitions that Helm's record of their release lacks."""
+    return tuple(dict.fromkeys(ref for before in running for ref in _unrecorded(before, plan)))
+
+
+def with_live_definitions(
+    running: Sequence[Footprint], plan: Plan, labels: Mapping[Ref, Mapping[str, str]], *, kept: bool
+) -> tuple[Footprint, ...]:
+    """What runs, with the definitions that exist. ``labels`` are theirs. ``kept``: a rollback does not change them."""
+
+    def completed(before: Footprint) -> Footprint:
+        live = {
+            f"{KIND}/{ref.name}": planned if kept else labels[ref].get(DIGEST_LABEL, "")
+            for ref, planned in _unrecorded(before, plan).items()
+            if ref in labels
+        }
+        return replace(before, objects={**before.objects, **live}) if live else before
+
+    return tuple(map(completed, running))
+
+
+def _unrecorded(before: Footprint, plan: Plan) -> Mapping[Ref, str]:
+    return {
+        Ref(_API_VERSION, KIND, identity.partition("/")[2]): digest
+        for part in plan.parts
+        if part.name == before.name
+        for identity, digest in (part.upgrade or part).objects.items()
+        if identity.startswith(f"{KIND}/") and identity not in before.objects
+    }
+
+
+def as_manifest(live: Manifest, planned: Manifest) -> Manifest:
+    """A live definition in the form of the ``planned`` one, without what the API server has added."""
+    spec, wanted = dict(live.get("spec") or {}), planned.get("spec") or {}
+    if spec.get("conversion") == {"strategy": "None"} and not wanted.get("conversion"):
+        del spec["conversion"]
+    if wanted.get("preserveUnknownFields") is False:
+        spec.setdefault("preserveUnknownFields", False)
+    named = wanted.get("names") or {}
+    defaults = {"listKind", "singular"} - named.keys()
+    spec["names"] = {key: value for key, value in (spec.get("names") or {}).items() if key not in defaults}
+    metadata = dict(planned["metadata"])
+    for field in ("labels", "annotations"):
+        present = live["metadata"].get(field) or {}
+        if metadata.get(field):
+            metadata[field] = {key: present[key] for key in metadata[field] if key in present}
+    return {**planned, "metadata": metadata, "spec": spec}

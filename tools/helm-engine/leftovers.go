@@ -1,0 +1,118 @@
+package main
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/fluxcd/cli-utils/pkg/kstatus/status"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/cli-runtime/pkg/resource"
+
+	"helm.sh/helm/v4/pkg/kube"
+	releasev1 "helm.sh/helm/v4/pkg/release/v1"
+)
+
+// How long a Job or a pod of a hook may take to disappear.
+const hookDeletion = 2 * time.Minute
+
+// Deleting objects of these kinds deletes data, so it is never done in passing.
+var kindsWithData = []string{"CustomResourceDefinition", "Namespace", "PersistentVolume", "PersistentVolumeClaim"}
+
+// Leftovers returns the objects that failed revisions created and that the target does not have. Helm compares only with
+// the last deployed revision, and would leave them running.
+func (c *kubeClient) leftovers(original, target kube.ResourceList) (kube.ResourceList, error) {
+	var found kube.ResourceList
+	for _, failed := range c.history.failedSinceDeployed() {
+		objects, err := c.buildRecorded(failed.Manifest, false)
+		if err != nil {
+			return nil, err
+		}
+		for _, info := range objects.Difference(original).Difference(target).Difference(found) {
+			// The revision may have failed because the deployer must not touch the object.
+			if slices.Contains(kindsWithData, kindOf(info)) || info.Get() != nil {
+				continue
+			}
+			owner := contentOf(info).GetAnnotations()
+			if owner["meta.helm.sh/release-name"] == failed.Name && owner["meta.helm.sh/release-namespace"] == failed.Namespace {
+				found.Append(info)
+			}
+		}
+	}
+	return found, nil
+}
+
+// StopHooks deletes the Jobs and pods of hooks that Helm gave up on and that are still running, such as a migration that
+// would otherwise go on after its release was rolled back. Those that have ended stay, with their logs.
+func (c *kubeClient) stopHooks() error {
+	var running kube.ResourceList
+	for _, failed := range c.history.failedSinceDeployed() {
+		for _, hook := range failed.Hooks {
+			if hook.LastRun.StartedAt.IsZero() || hook.LastRun.Phase == releasev1.HookPhaseSucceeded {
+				continue
+			}
+			objects, err := c.buildRecorded(hook.Manifest, false)
+			if err != nil {
+				return err
+			}
+			for _, info := range objects {
+				if live := liveHook(info); live != nil && !hasEnded(live) {
+					running.Append(info)
+				}
+			}
+		}
+	}
+	return c.deleteAndWait(running)
+}
+
+// ClearHooks deletes the Jobs and pods that earlier runs of these hooks left behind, whatever their delete policy is.
+// Helm would take their result for that of this run, or fail because they cannot be changed.
+func (c *kubeClient) clearHooks(objects kube.ResourceList) error {
+	return c.deleteAndWait(objects.Filter(func(info *resource.Info) bool { return liveHook(info) != nil }))
+}
+
+// LiveHook returns the Job or the pod of a hook; nil if there is none, or if this is anything else.
+func liveHook(info *resource.Info) *unstructured.Unstructured {
+	if kind := kindOf(info); (kind != "Job" && kind != "Pod") || !isHook(contentOf(info)) || info.Name == "" {
+		return nil
+	}
+	object, err := helperFor(info).Get(info.Namespace, info.Name)
+	if err != nil || !isHook(object.(*unstructured.Unstructured)) {
+		return nil
+	}
+	return object.(*unstructured.Unstructured)
+}
+
+func isHook(object *unstructured.Unstructured) bool {
+	return object.GetAnnotations()[releasev1.HookAnnotation] != ""
+}
+
+func hasEnded(hook *unstructured.Unstructured) bool {
+	if hook.GetKind() == "Job" {
+		return jobStatus(hook).Status != status.InProgressStatus
+	}
+	phase, _, _ := unstructured.NestedString(hook.Object, "status", "phase")
+	return phase == "Succeeded" || phase == "Failed"
+}
+
+func (c *kubeClient) deleteAndWait(objects kube.ResourceList) error {
+	deadline, background := time.Now().Add(hookDeletion), metav1.DeletePropagationBackground
+	for _, info := range objects {
+		helper := helperFor(info)
+		_, err := helper.DeleteWithOptions(info.Namespace, info.Name, &metav1.DeleteOptions{PropagationPolicy: &background})
+		for err == nil {
+			if _, err = helper.Get(info.Namespace, info.Name); err == nil && time.Now().After(deadline) {
+				err = errors.New("it is left from an earlier run of the hook, and is still being deleted")
+			}
+			if err == nil {
+				pause(c.session.ctx)
+			}
+		}
+		if !apierrors.IsNotFound(err) {
+			return objectError(info, err)
+		}
+	}
+	return nil
+}
