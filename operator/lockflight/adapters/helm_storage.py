@@ -14,6 +14,9 @@ from typing import Any
 from lockflight.adapters.api_client import KubeClient, items_of, path_of
 from lockflight.adapters.helm_program import split
 from lockflight.api.schema import METADATA_LIST, read_json
+from lockflight.memory import MIB
+from lockflight.memory.caches import SizedCache
+from lockflight.memory.large_work import make_room
 from lockflight.policy.terms import plan
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import HelmStatus, Revision
@@ -26,6 +29,7 @@ _TIME = re.compile(r"[0-9]{1,11}")
 _LARGEST_RECORD = 64 * 1_048_576
 _ABANDONED = "Lockflight: the action that created this revision ended before it was complete"
 _JUST_NOW = 10.0
+_MAX_KNOWN_BYTES = 4 * MIB
 _CACHE_LAG = 1.0
 """How far the API server's cache may lag behind etcd."""
 _HOOK = ("name", "kind", "path", "manifest", "events", "weight", "delete_policies")
@@ -42,7 +46,7 @@ class HelmStorage:
         """By namespace and Helm release: when this process last changed it."""
         self._changed: dict[str, float] = {}
         """By namespace: the same for any of its Helm releases."""
-        self._known: dict[tuple[str, str], tuple[float, tuple[Revision, ...]]] = {}
+        self._known: SizedCache[tuple[str, str], tuple[float, tuple[Revision, ...]]] = SizedCache(_MAX_KNOWN_BYTES)
         """By namespace and selector: when the revisions were last listed, and what was found."""
 
     async def list(
@@ -130,6 +134,7 @@ class HelmStorage:
             return None
         try:
             text = (secret.get("data") or {}).get("release", "")
+            await make_room(_unpacked_size(text))
             return await asyncio.to_thread(_recorded, text, str(secret["metadata"].get("uid", "")))
         except (KeyError, TypeError, ValueError, OSError, EOFError, zlib.error, RenderError):
             return None
@@ -174,6 +179,11 @@ def stored(metadata: Mapping[str, Any]) -> Revision | None:
 def _seconds(text: str | None) -> int:
     """A time in the format of Helm's labels; 0 for anything else."""
     return int(text) if text is not None and _TIME.fullmatch(text) else 0
+
+
+def _unpacked_size(text: str) -> int:
+    """The size of a stored release according to its gzip trailer. Raises ValueError."""
+    return min(int.from_bytes(base64.b64decode(base64.b64decode(text))[-4:], "little"), _LARGEST_RECORD)
 
 
 def _unpacked(text: str) -> dict[str, Any]:

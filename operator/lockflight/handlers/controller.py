@@ -50,6 +50,9 @@ DEBOUNCE_PER_TARGET = timedelta(milliseconds=40)
 """Environments with many applications wait this long for each, because their status grows with them."""
 DEBOUNCE_START = timedelta(seconds=2)
 """The same after a promotion has started. If it ends earlier, everything is updated once instead of twice."""
+DEBOUNCE_CROWDED = timedelta(seconds=30)
+"""How long releases and environments may lag behind their promotions while many wait for a deployment slot. Gates do
+not rely on that status. Changes never wait like this: see docs/adr/0177."""
 RESYNC_TURNS = 12
 """Promotions that wait for a watch event are added by every 12th resync: by default, once an hour."""
 
@@ -73,14 +76,28 @@ class Enqueuer:
         self._deps = deps
         self._queue = queue
         self._resyncs = 0
+        self._postponed: set[Key] = set()
 
     def changed(self, key: Key, old: AnyObject | None, new: AnyObject | None) -> None:
         """A Lockflight object changed from ``old`` to ``new``; None means that it did not or does not exist."""
         _interrupt(self._deps, old, new)
         keys = self._deps.store.readers(key, old, new)
+        if isinstance(new, Promotion) and not _spec_changed(old, new):
+            keys = self._postpone_while_crowded(keys)
         if _concerns_itself(old, new):
             keys.add(key)
         self._add(keys, at_once=key if _spec_changed(old, new) else None, started=_started(old, new))
+
+    def _postpone_while_crowded(self, keys: set[Key]) -> set[Key]:
+        """The readers of a promotion's status that are due now, including postponed ones once the queue is short."""
+        if not self._deps.deployment_slots.crowded:
+            postponed, self._postponed = self._postponed, set()
+            return keys | postponed
+        followers = {key for key in keys if key.kind in (Release.__name__, Environment.__name__)}
+        self._postponed |= followers
+        for key in followers:
+            self._queue.add_at(key, self._deps.clock.now() + DEBOUNCE_CROWDED)
+        return keys - followers
 
     def namespace_changed(self, old: TargetNamespace | None, new: TargetNamespace | None) -> None:
         """A namespace came, changed its labels, or went."""

@@ -82,7 +82,9 @@ class Run:
     def slot(self) -> AbstractAsyncContextManager[None]:
         """Needed for Helm actions after the verification, before which the slot was given back."""
         meta = self.promotion.metadata
-        return self.deps.deployment_slots.slot_again(meta.uid, meta.namespace, cluster_of(self.namespace))
+        return self.deps.deployment_slots.slot_again(
+            meta.uid, meta.namespace, cluster_of(self.namespace), size=self.deps.large_work.size_in(self.namespace)
+        )
 
     async def history(self) -> tuple[Revision, ...]:
         """Read the application's revisions from Helm's storage again. Raises PortError."""

@@ -68,7 +68,8 @@ async def revert_drift(
             return environment
         uid, stack = environment.metadata.uid, environment.metadata.namespace
         holder = f"drift {uid} {target.namespace} {target.application}"
-        async with deps.deployment_slots.slot(holder, stack, cluster_of(target.namespace)):
+        size = deps.large_work.size_in(target.namespace)
+        async with deps.deployment_slots.slot(holder, stack, cluster_of(target.namespace), size=size):
             return await _revert_if_allowed(deps, environment, effective, target, drift, row, record)
 
 

@@ -140,6 +140,9 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             promotion.metadata.namespace,
             cluster_of(target[0]),
             queued=partial(_show_queued, deps, snapshot, verdicts),
+            size=deps.large_work.size_in(target[0]),
+            # Its phase would stay the same, and its change shows that it is approved.
+            quiet=promotion.status.phase is Phase.WAITING and _requires_change(snapshot),
         )
         deps.free_worker()
         async with slot, _sole_writer(deps, promotion, snapshot):
@@ -317,7 +320,12 @@ async def _resume(deps: Deps, promotion: Promotion) -> datetime | None:
     async with _exclusive_target(deps, promotion, target) as exclusive:
         if not exclusive:
             return deps.clock.now() + deps.options.plan_retry
-        slot = deps.deployment_slots.slot(promotion.metadata.uid, promotion.metadata.namespace, cluster_of(target[0]))
+        slot = deps.deployment_slots.slot(
+            promotion.metadata.uid,
+            promotion.metadata.namespace,
+            cluster_of(target[0]),
+            size=deps.large_work.size_in(target[0]),
+        )
         deps.free_worker()
         async with slot:
             return await _resume_on_target(deps, promotion)
