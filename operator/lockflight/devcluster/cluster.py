@@ -68,6 +68,7 @@ class Cluster(Access):
         detached: bool = False,
         progress: Progress = lambda _: None,
         real_node: bool = False,
+        calls_pods: bool = True,
     ) -> Cluster:
         """Start all programs that are not running, and wait until they are ready.
 
@@ -75,12 +76,16 @@ class Cluster(Access):
         containers. Unless `detached`, the cluster goes down when the calling
         process ends, however it ends. Raises `ToolsMissingError`, `ProgramCrashedError` or `NotReadyError`; a cluster
         that could not start leaves its logs and no process.
+
+        Without `calls_pods`, the API server skips admission webhooks, which simulated pods could never answer.
         """
         layout = Layout(state.resolve())
         tools = tools or default_tools()
         require_tools(tools, CONTROL_PLANE)
         private_folder(layout.root)
         private_folder(layout.logs)
+        if not calls_pods:
+            programs.never_call_pods(layout)
         with exclusive(layout.lock):
             for attempt in (1, 2, 3):
                 cluster = cls(Supervisor(layout, _usable(layout, tools, nodes, real_node=real_node)))

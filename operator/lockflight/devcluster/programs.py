@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import sys
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -149,6 +150,7 @@ def kube_apiserver(layout: Layout, ports: dict[str, int], ids: Identities, link:
             "--enable-admission-plugins=NodeRestriction",
             *([f"--admission-control-config-file={layout.admission}"] if layout.admission.is_file() else []),
             *([f"--authentication-config={layout.authentication}"] if layout.authentication.is_file() else []),
+            *(_no_calls_to_pods(layout) if layout.no_calls_to_pods.is_file() else []),
             "--allow-privileged=true",
             f"--service-cluster-ip-range={_SERVICES}",
             f"--service-account-issuer={_ISSUER}",
@@ -162,6 +164,24 @@ def kube_apiserver(layout: Layout, ports: dict[str, int], ids: Identities, link:
             # Close watches immediately on shutdown, because there is no other replica.
             "--shutdown-watch-termination-grace-period=0s",
         ),
+    )
+
+
+def never_call_pods(layout: Layout) -> None:
+    """From its next start, the API server skips admission webhooks, and connects to no Service, pod, or node."""
+    nowhere = {"proxyProtocol": "HTTPConnect", "transport": {"uds": {"udsName": str(layout.root / "nowhere")}}}
+    configuration = {
+        "apiVersion": "apiserver.k8s.io/v1beta1",
+        "kind": "EgressSelectorConfiguration",
+        "egressSelections": [{"name": "cluster", "connection": nowhere}],
+    }
+    layout.no_calls_to_pods.write_text(json.dumps(configuration))
+
+
+def _no_calls_to_pods(layout: Layout) -> tuple[str, ...]:
+    return (
+        "--disable-admission-plugins=MutatingAdmissionWebhook,ValidatingAdmissionWebhook",
+        f"--egress-selector-config-file={layout.no_calls_to_pods}",
     )
 
 

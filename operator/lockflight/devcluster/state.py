@@ -204,6 +204,11 @@ class Layout:
         return self.root / "authentication.yaml"
 
     @property
+    def no_calls_to_pods(self) -> Path:
+        """An optional EgressSelectorConfiguration that leads nowhere. With it, the API server also skips webhooks."""
+        return self.root / "no-calls-to-pods.yaml"
+
+    @property
     def pki(self) -> Path:
         """Certificates and keys."""
         return self.root / "pki"

@@ -53,6 +53,11 @@ def connect(hub: Cluster, target: Cluster, name: str, *, server: str | None = No
     write_credentials(hub, target, secret, server=server)
     names = _readable_secrets(hub) | {secret}
     install(hub, {"clusters": {"secretNames": sorted(names)}}, keep_values=True)
+    register(hub, name, secret)
+
+
+def register(hub: Cluster, name: str, secret: str) -> None:
+    """Create the Cluster ``name`` on the hub, whose kubeconfig is in ``secret``."""
     cluster = {
         "apiVersion": API_VERSION,
         "kind": "Cluster",
