@@ -30,7 +30,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup venv demo test test-fast test-integration test-e2e test-faults soak test-gitops real-node test-real-node screenshots check docs audit sbom bench crds lock clean
+.PHONY: help setup venv demo test test-fast test-integration test-e2e test-faults test-charts soak test-gitops real-node test-real-node screenshots check docs audit sbom bench crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -63,6 +63,9 @@ test-e2e: setup ## Run the end-to-end tests of the operator
 
 test-faults: setup ## Crash the operator at every write request, and inject all other faults (takes an hour)
 	@$(RUN) pytest --dist load --maxschedchunk 1 -n 2 tests/faults $(ARGS)
+
+test-charts: setup ## Take each packaged chart in CHARTS=FOLDER to production, upgrade it, look for drift, and roll it back
+	@$(RUN) tests.packaged "$(or $(CHARTS),$(error name a folder with packaged charts: make test-charts CHARTS=FOLDER))" $(ARGS)
 
 screenshots: setup ## Write a screenshot of each web page to dist/screenshots
 	@$(RUN) tests.unit.web.screenshots
