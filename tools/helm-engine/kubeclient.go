@@ -94,7 +94,7 @@ func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.
 	if err := c.applier(original, !c.history.appliedByServer()).all(target); err != nil {
 		return result, err
 	}
-	removed := append(original.Difference(target), leftovers...)
+	removed := slices.DeleteFunc(append(original.Difference(target), leftovers...), movedToFolder)
 	if len(removed) == 0 {
 		return result, nil
 	}
@@ -106,6 +106,13 @@ func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.
 func (c *kubeClient) applier(original kube.ResourceList, migrate bool) *applier {
 	patched := func() { c.history.patched.Store(true) }
 	return &applier{original: original, migrate: migrate, ignoreUnknownFields: c.ignoreUnknownFields, patched: patched}
+}
+
+// MovedToFolder tells that the operator has applied a CRD from the chart's folder crds. Helm would delete it, with all of
+// its objects, because the templates no longer have it.
+func movedToFolder(info *resource.Info) bool {
+	return kindOf(info) == "CustomResourceDefinition" && info.Get() == nil &&
+		contentOf(info).GetLabels()["lockflight.dev/manifest-digest"] != ""
 }
 
 func definesAPIs(objects kube.ResourceList) bool {

@@ -196,24 +196,27 @@ async def test_a_removed_api_version_in_the_record_blocks_nothing(app: App, grou
     assert app.get(f"gadgets.{group}", "one") == {}
 
 
+async def chart_with(app: App, folder: Path, version: str, crd: Manifest) -> PulledChart:
+    """A chart whose subchart has the CRD in its folder crds."""
+    source = shutil.copytree(CHART, folder / version)
+    (source / "Chart.yaml").write_text(f"apiVersion: v2\nname: {app.namespace}\nversion: {version}\n")
+    (source / "charts" / "apis" / "crds").mkdir(parents=True)
+    (source / "charts" / "apis" / "Chart.yaml").write_text("apiVersion: v2\nname: apis\nversion: 1.0.0\n")
+    (source / "charts" / "apis" / "crds" / "gadgets.yaml").write_text(yaml.safe_dump(crd))
+    return await pulled(app.cluster, source, folder)
+
+
 @pytest.mark.parametrize("engine", [True, False], ids=["engine", "program"])
 async def test_the_folder_crds_is_upgraded_before_the_objects_that_need_it(
     app: App, group: str, client: KubeClient, tmp_path: Path, engine: bool
 ) -> None:
-    async def chart_with(version: str, *fields: str) -> PulledChart:
-        source = shutil.copytree(CHART, tmp_path / version)
-        (source / "Chart.yaml").write_text(f"apiVersion: v2\nname: {app.namespace}\nversion: {version}\n")
-        (source / "charts" / "apis" / "crds").mkdir(parents=True)
-        (source / "charts" / "apis" / "Chart.yaml").write_text("apiVersion: v2\nname: apis\nversion: 1.0.0\n")
-        (source / "charts" / "apis" / "crds" / "gadgets.yaml").write_text(yaml.safe_dump(definition(group, *fields)))
-        return await pulled(app.cluster, source, tmp_path)
-
     def live() -> Manifest:
         return app.get("customresourcedefinition", f"gadgets.{group}")
 
     if not engine:
         app.helm = make_helm(app.cluster, client, tmp_path)
-    first, second = await chart_with("1.0.0", "color"), await chart_with("1.1.0", "color", "size")
+    first = await chart_with(app, tmp_path, "1.0.0", definition(group, "color"))
+    second = await chart_with(app, tmp_path, "1.1.0", definition(group, "color", "size"))
     await app.deploy(gadget(f"{group}/v1", color="red"), chart=first)
     before, upgraded = live()["metadata"]["labels"][DIGEST_LABEL], definition(group, "color", "size")
     await app.deploy(gadget(f"{group}/v1", size="large"), chart=second, revision=2)
@@ -221,6 +224,16 @@ async def test_the_folder_crds_is_upgraded_before_the_objects_that_need_it(
     assert live()["metadata"]["labels"][DIGEST_LABEL] != before
     await app.deploy(gadget(f"{group}/v1", color="red"), chart=first, revision=3, keep_definitions=True)
     assert as_manifest(live(), upgraded) == upgraded
+
+
+async def test_a_crd_that_moves_from_the_templates_to_the_folder_crds_stays(
+    app: App, group: str, tmp_path: Path
+) -> None:
+    await app.deploy(definition(group))
+    uid = app.get("customresourcedefinition", f"gadgets.{group}")["metadata"]["uid"]
+    await app.deploy(config_map(), chart=await chart_with(app, tmp_path, "1.1.0", definition(group)), revision=2)
+    metadata = app.get("customresourcedefinition", f"gadgets.{group}")["metadata"]
+    assert (metadata["uid"], metadata.get("deletionTimestamp")) == (uid, None)
 
 
 async def test_a_crashing_pod_of_a_stateful_set_blocks_neither_the_rollback_nor_the_fix(app: App) -> None:
