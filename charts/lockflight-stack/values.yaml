@@ -78,6 +78,10 @@ deployer:
   # The deployer itself still writes only these resources and its own namespace.
   clusterRules: []
 
+# What charts need in addition, as `lockflight stack rights CHART --stack-values FILE` prints it; see docs/cluster-add-ons.md.
+# The entries add to each other, to deployer, and to the environments above. Their keys can be any names.
+needs: {}
+
 # How many objects of each kind the stack may have (ResourceQuota), such as {releases: 10000, promotions: 10000,
 # changerequests: 5000, environments: 100, freezewindows: 500}. None by default, because Kubernetes refuses new objects until
 # it has counted the existing ones, which can take five minutes after the CRDs were installed.

@@ -20,14 +20,16 @@ kustomize.toolkit.fluxcd.io/prune: disabled
 {{- toYaml $found }}
 {{- end }}
 
-{{/* The targets in this cluster as YAML: a list of {namespace, environment, tier, clusterResources}. */}}
+{{/* The targets in this cluster as YAML: a list of {namespace, environment, tier}, with what the environment allows there and
+what the charts of its applications need. */}}
 {{- define "stack.targets" -}}
 {{- $stack := required "stack: name the stack" .Values.stack }}
 {{- $seen := dict }}
 {{- range $env := .Values.environments }}
 {{- if has $.Values.cluster (dig "spec" "target" "clusters" (list (dig "spec" "target" "cluster" "" $env)) $env) }}
 {{- $pattern := dig "spec" "target" "namespace" (printf "{application}-%s" $env.name) $env }}
-{{- range $app := ($.Values.applications | default (list $stack)) }}
+{{- $applications := $.Values.applications | default (list $stack) }}
+{{- range $app := $applications }}
 {{- $namespace := replace "{application}" $app $pattern }}
 {{- if gt (len $namespace) 63 }}
 {{- fail (printf "namespace %s has more than 63 characters: set spec.target.namespace of environment %s" $namespace $env.name) }}
@@ -44,7 +46,18 @@ kustomize.toolkit.fluxcd.io/prune: disabled
 - namespace: {{ $namespace }}
   environment: {{ $env.name }}
   tier: {{ $env.tier }}
-  clusterResources: {{ dig "spec" "target" "clusterResources" list $env | toJson }}
+{{- $needs := list }}
+{{- if $.Values.needs }}
+{{- $here := contains "{application}" $pattern | ternary (list $app) $applications }}
+{{- $needs = include "stack.needs" (dict "root" $ "environment" $env.name "applications" $here) | fromJsonArray }}
+{{- range $field := list "rules" "clusterRules" "guardWriters" }}
+  {{ $field }}: {{ include "stack.union" (dict "of" $needs "field" $field) }}
+{{- end }}
+  furtherRules: {{ include "stack.union" (dict "of" $needs "field" "furtherNamespaces") }}
+{{- end }}
+{{- range $field, $value := include "stack.allowed" (prepend $needs (dig "spec" "target" dict $env)) | fromJson }}
+  {{ $field }}: {{ toJson $value }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -53,10 +66,34 @@ kustomize.toolkit.fluxcd.io/prune: disabled
 
 {{/* Fails if the deployer would get permissions through wildcards, or permissions with which it could get more. */}}
 {{- define "stack.checkRules" -}}
-{{- $advice := "`lockflight stack rights CHART` prints the rules that a chart needs" }}
 {{- range $field := list "rules" "extraRules" "clusterRules" }}
-{{- range $index, $rule := index $.Values.deployer $field }}
-{{- $where := printf "deployer.%s[%d]" $field $index }}
+{{- include "stack.checkRuleList" (dict "where" (printf "deployer.%s" $field) "rules" (index $.Values.deployer $field)) }}
+{{- end }}
+{{- range $key, $entry := .Values.needs }}
+{{- range $name, $needs := $entry.environments }}
+{{- $where := printf "needs.%s.environments.%s" $key $name }}
+{{- range $field := list "rules" "clusterRules" }}
+{{- include "stack.checkRuleList" (dict "where" (printf "%s.%s" $where $field) "rules" (index $needs $field)) }}
+{{- end }}
+{{- range $index, $further := $needs.furtherNamespaces }}
+{{- include "stack.checkRuleList" (dict "where" (printf "%s.furtherNamespaces[%d].rules" $where $index) "rules" $further.rules) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- range include "stack.targets" . | fromYamlArray }}
+{{- range .wildcardRoles }}
+{{- if contains "/lockflight" . }}
+{{- fail (printf "wildcardRoles has %s, but names that begin with lockflight are reserved: give the role another name" .) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The same for one list: dict where, rules. The verb bind is allowed for roles by name, except for unlimited ones. */}}
+{{- define "stack.checkRuleList" -}}
+{{- $advice := "`lockflight stack rights CHART` prints the rules that a chart needs" }}
+{{- range $index, $rule := .rules }}
+{{- $where := printf "%s[%d]" $.where $index }}
 {{- range $key := list "apiGroups" "resources" }}
 {{- range index $rule $key | default list }}
 {{- if contains "*" . }}
@@ -64,10 +101,13 @@ kustomize.toolkit.fluxcd.io/prune: disabled
 {{- end }}
 {{- end }}
 {{- end }}
-{{- range $rule.verbs }}
-{{- if has . (list "*" "impersonate" "escalate" "bind") }}
-{{- fail (printf "%s.verbs has '%s', which the deployer never gets: name the verbs that it needs; %s" $where . $advice) }}
+{{- $bindsByName := and $rule.resourceNames (eq (toJson $rule.apiGroups) `["rbac.authorization.k8s.io"]`) }}
+{{- range $rule.resourceNames }}
+{{- $bindsByName = and $bindsByName (ne . "cluster-admin") (not (hasPrefix "lockflight" .)) }}
 {{- end }}
+{{- range $rule.verbs }}
+{{- if or (has . (list "*" "impersonate" "escalate")) (and (eq . "bind") (not $bindsByName)) }}
+{{- fail (printf "%s.verbs has '%s', which the deployer never gets: name the verbs that it needs; %s" $where . $advice) }}
 {{- end }}
 {{- end }}
 {{- end }}

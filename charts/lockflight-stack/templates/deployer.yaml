@@ -1,4 +1,5 @@
 {{- /* The virtual deployer of each target namespace, and the operator's permission to impersonate it. */}}
+{{- include "stack.checkNeeds" . }}
 {{- include "stack.checkRules" . }}
 {{- $targets := include "stack.targets" . | fromYamlArray }}
 {{- range $targets }}
@@ -9,7 +10,9 @@ metadata:
   name: lockflight-deployer
   namespace: {{ .namespace }}
   labels: {{- include "stack.labels" $ | nindent 4 }}
-rules: {{- concat $.Values.deployer.rules $.Values.deployer.extraRules | toYaml | nindent 0 }}
+rules: {{- concat $.Values.deployer.rules $.Values.deployer.extraRules (.rules | default list) | toYaml | nindent 0 }}
+{{- include "stack.wildcardRules" (dict "roles" .wildcardRoles "kind" "Role" "verbs" (list "bind" "escalate")) }}
+{{- include "stack.wildcardRules" (dict "roles" .wildcardRoles "kind" "ClusterRole" "verbs" (list "bind")) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -36,17 +39,9 @@ metadata:
   name: lockflight-deployer-{{ .namespace }}
   labels: {{- include "stack.labels" $ | nindent 4 }}
 rules:
-- apiGroups: [lockflight.dev]
-  resources: [clusterresources]
-  resourceNames: {{ toJson .clusterResources }}
-  verbs: [deploy]
-{{- range .clusterResources }}
-{{- $parts := splitn "." 2 . }}
-- apiGroups: [{{ $parts._1 | default "" | quote }}]
-  resources: [{{ $parts._0 }}]
-  verbs: [get, list, watch, create, update, patch, delete]
-{{- end }}
-{{- with $.Values.deployer.clusterRules }}
+{{- include "stack.resourceRules" (dict "resources" .clusterResources "virtual" "clusterresources") }}
+{{- include "stack.wildcardRules" (dict "roles" .wildcardRoles "kind" "ClusterRole" "verbs" (list "bind" "escalate")) }}
+{{- with concat ($.Values.deployer.clusterRules | default list) (.clusterRules | default list) }}
 {{ toYaml . }}
 {{- end }}
 ---

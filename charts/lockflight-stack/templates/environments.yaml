@@ -13,7 +13,7 @@ spec:
   {{- if not (hasKey (.spec | default dict) "promotesFrom") }}
   promotesFrom: {{ include "stack.before" (dict "tier" .tier "environments" $.Values.environments) }}
   {{- end }}
-  {{- with .spec }}
+  {{- with include "stack.spec" (dict "root" $ "environment" .) | fromJson }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end }}

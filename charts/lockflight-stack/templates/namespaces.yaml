@@ -32,6 +32,9 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
     {{- include "stack.kept" $ | nindent 4 }}
+    {{- with .guardWriters }}
+    lockflight.dev/guard-writers: {{ join "\n" . | quote }}
+    {{- end }}
   labels:
     {{- include "stack.labels" $ | nindent 4 }}
     lockflight.dev/stack: {{ $.Values.stack }}

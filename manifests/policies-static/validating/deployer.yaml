@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: Virtual users can only work in their own namespace. Charts can only bind roles to service accounts in that namespace.
+    lockflight.dev/about: Virtual users can only work in their own namespace, and deployers in the further namespaces of their environment. Charts can only bind roles to service accounts in their own namespace.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -71,13 +71,80 @@ spec:
   - name: bound
     expression: |-
       request.operation == 'DELETE' ? oldObject : object
+  - name: home
+    expression: |-
+      variables.user.replace('lockflight:deployer:', '')
+  - name: resource
+    expression: |-
+      request.resource.resource + (request.resource.group == '' ? '' : '.' + request.resource.group)
+  - name: away
+    expression: |-
+      variables.deployer && variables.place != '' && variables.place != variables.home
+  - name: further
+    expression: |-
+      variables.away
+      && request.?subResource.orValue('') == ''
+      && authorizer.group('lockflight.dev').resource('furtherresources').namespace(variables.place).name(variables.resource).check('deploy').allowed()
+      && !authorizer.group('lockflight.dev').resource('furtherresources').namespace(variables.place).name('lockflight-canary').check('deploy').allowed()
+  - name: notes
+    expression: |-
+      oldObject == null || oldObject.?metadata.?annotations.orValue(null) == null ? {}
+      : oldObject.metadata.annotations
+  - name: own
+    expression: |-
+      variables.notes[?'meta.helm.sh/release-namespace'].orValue('') == variables.home
+  - name: withdraws
+    expression: |-
+      variables.away && request.operation == 'DELETE' && variables.own
   validations:
   - expression: |-
       variables.place == ''
       || variables.user == 'lockflight:deployer:' + variables.place
       || variables.user == 'lockflight:access:' + variables.place
+      || variables.withdraws
+      || variables.further
     messageExpression: |-
       variables.user + ' can only work in its own namespace, not in ' + variables.place
+      + (
+        variables.deployer
+          ? ': for a cluster add-on, ask the platform team to add it with ' + variables.resource
+            + ' to spec.target.furtherNamespaces of the environment, and to update the chart lockflight-stack'
+        : ''
+      )
+    message: refused by lockflight-deployer
+    reason: Forbidden
+  - expression: |-
+      !variables.further
+      || variables.withdraws
+      || variables.place != 'lockflight-system'
+        && !('lockflight.dev/stack' in namespaceObject.metadata.?labels.orValue({}))
+    messageExpression: |-
+      'namespace ' + variables.place
+      + ' belongs to a stack or to Lockflight, so it cannot be a further namespace: remove it from spec.target.furtherNamespaces'
+    message: refused by lockflight-deployer
+    reason: Forbidden
+  - expression: |-
+      !variables.further
+      || !(variables.resource in ['pods', 'replicationcontrollers', 'daemonsets.apps', 'deployments.apps', 'replicasets.apps', 'statefulsets.apps', 'cronjobs.batch', 'jobs.batch'])
+        && !variables.bound.metadata.?name.orValue('').startsWith('lockflight')
+        && !(
+          variables.resource == 'secrets'
+          && variables.bound.?type.orValue('') in ['bootstrap.kubernetes.io/token', 'kubernetes.io/service-account-token', 'helm.sh/release.v1']
+        )
+    messageExpression: |-
+      'a further namespace cannot get workloads, tokens, Helm records, or objects whose names begin with lockflight: move this '
+      + variables.kind + ' from ' + variables.place + ' to ' + variables.home
+    message: refused by lockflight-deployer
+    reason: Forbidden
+  - expression: |-
+      !variables.further
+      || request.operation == 'CREATE'
+      || variables.own
+      || 'helm.sh/hook' in variables.notes
+    messageExpression: |-
+      variables.kind + ' ' + request.?name.orValue('') + ' in ' + variables.place
+      + ' was not installed by a release in ' + variables.home
+      + ': give the object of the chart another name'
     message: refused by lockflight-deployer
     reason: Forbidden
   - expression: |-
@@ -86,10 +153,10 @@ spec:
       || request.resource.resource != 'rolebindings'
       || request.operation == 'DELETE'
       || variables.subjects.all(s,
-        s.kind == 'ServiceAccount' && s.?namespace.orValue(variables.place) == variables.place
+        s.kind == 'ServiceAccount' && s.?namespace.orValue(variables.place) == variables.home
       )
     messageExpression: |-
-      'charts can only bind roles to service accounts in namespace ' + variables.place
+      'charts can only bind roles to service accounts in namespace ' + variables.home
       + ': remove other subjects from RoleBinding ' + object.metadata.name
       + ', and ask the platform team for access for people'
     message: refused by lockflight-deployer
@@ -113,6 +180,7 @@ spec:
     reason: Forbidden
   - expression: |-
       !variables.access
+      || variables.kind != 'RoleBinding'
       || request.operation == 'DELETE'
       || variables.subjects.all(s,
         !s.name.startsWith('system:')
@@ -137,7 +205,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: Virtual users can only work in their own namespace. Charts can only bind roles to service accounts in that namespace.
+    lockflight.dev/about: Virtual users can only work in their own namespace, and deployers in the further namespaces of their environment. Charts can only bind roles to service accounts in their own namespace.
 spec:
   policyName: lockflight-deployer.static.k8s.io
   validationActions:

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:2e892cc04c6a3fac6c21c8de81c4c90d6a2445955a4bd381bad774e409027c39 '
+      'sha256:fa39110979aab3b1538cb1adcebb5970f45e57f58adfb4ee32dc41b57e93ca49 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

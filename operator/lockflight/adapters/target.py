@@ -40,11 +40,9 @@ class LiveObjects:
 
     async def read(self, namespace: str, refs_to_read: Sequence[Ref], *, pods: bool) -> Live:
         """Read objects and, with ``pods``, all pods. Raises PortError; RefusedError if permissions are missing."""
-        kinds: defaultdict[tuple[str, str], list[Ref]] = defaultdict(list)
-        for ref in refs_to_read:
-            kinds[ref.api_version, ref.kind].append(ref)
+        kinds = _by_kind(refs_to_read)
         by_kind, running = await asyncio.gather(
-            asyncio.gather(*(self._read_kind(namespace, *kind, refs) for kind, refs in kinds.items())),
+            asyncio.gather(*(self._read_kind(namespace, refs) for refs in kinds)),
             self._pods(namespace) if pods else _none(),
         )
         return Live({ref: obj for objects in by_kind for ref, obj in objects.items()}, tuple(running))
@@ -56,7 +54,7 @@ class LiveObjects:
             patch = partial(
                 self._client.write,
                 "PATCH",
-                resource.path(namespace, str(obj["metadata"]["name"])),
+                resource.path(obj["metadata"].get("namespace") or namespace, str(obj["metadata"]["name"])),
                 {**obj, "apiVersion": resource.api_version},
                 impersonate=deployer_user(namespace),
             )
@@ -81,7 +79,7 @@ class LiveObjects:
             str(obj["kind"]),
             lambda resource: self._client.write(
                 "PATCH",
-                resource.path(namespace, str(meta["name"])),
+                resource.path(meta.get("namespace") or namespace, str(meta["name"])),
                 {"metadata": patch},
                 query={"fieldManager": HELM},
                 content_type=MERGE_PATCH,
@@ -91,27 +89,24 @@ class LiveObjects:
 
     async def metadata(self, namespace: str, refs_to_read: Sequence[Ref]) -> Mapping[Ref, Mapping[str, Any]]:
         """Only the metadata of objects, so that no Secret values are transferred. Raises PortError."""
-        kinds: defaultdict[tuple[str, str], list[Ref]] = defaultdict(list)
-        for ref in refs_to_read:
-            kinds[ref.api_version, ref.kind].append(ref)
-        by_kind = await asyncio.gather(
-            *(self._read_kind(namespace, *kind, refs, only_metadata=True) for kind, refs in kinds.items())
-        )
+        kinds = _by_kind(refs_to_read)
+        by_kind = await asyncio.gather(*(self._read_kind(namespace, refs, only_metadata=True) for refs in kinds))
         return {ref: obj for objects in by_kind for ref, obj in objects.items()}
 
     async def _read_kind(
-        self, namespace: str, api_version: str, kind: str, refs: Sequence[Ref], *, only_metadata: bool = False
+        self, namespace: str, refs: Sequence[Ref], *, only_metadata: bool = False
     ) -> Mapping[Ref, Mapping[str, Any]]:
         """The objects that exist. They have another API version if the API server no longer serves theirs."""
         as_deployer = deployer_user(namespace)
+        api_version, kind, place = refs[0].api_version, refs[0].kind, refs[0].namespace or namespace
         one_type, list_type = (METADATA, METADATA_LIST) if only_metadata else (_WHOLE, _WHOLE)
 
         async def send(resource: ApiResource) -> Mapping[Ref, Mapping[str, Any]]:
             head = {"apiVersion": resource.api_version, "kind": kind}
             if len(refs) < _FEW:
-                path = resource.path(namespace, refs[0].name)
+                path = resource.path(place, refs[0].name)
                 return {refs[0]: {**await self._client.get(path, impersonate=as_deployer, accept=one_type), **head}}
-            answer = await self._client.get(resource.path(namespace), impersonate=as_deployer, accept=list_type)
+            answer = await self._client.get(resource.path(place), impersonate=as_deployer, accept=list_type)
             # Items in a list have no kind of their own.
             items_by_name = {str(item["metadata"]["name"]): {**item, **head} for item in items_of(answer)}
             return {ref: items_by_name[ref.name] for ref in refs if ref.name in items_by_name}
@@ -124,6 +119,14 @@ class LiveObjects:
     async def _pods(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         path = path_of("api", "v1", "namespaces", namespace, "pods")
         return items_of(await self._client.get(path, impersonate=deployer_user(namespace)))
+
+
+def _by_kind(refs: Sequence[Ref]) -> Sequence[Sequence[Ref]]:
+    """The objects in groups that one request can list."""
+    groups: defaultdict[tuple[str, str, str], list[Ref]] = defaultdict(list)
+    for ref in refs:
+        groups[ref.api_version, ref.kind, ref.namespace].append(ref)
+    return list(groups.values())
 
 
 async def _none() -> Sequence[Mapping[str, Any]]:

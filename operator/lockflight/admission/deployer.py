@@ -4,11 +4,15 @@ from collections.abc import Iterator
 from typing import Any
 
 from lockflight.admission.manifest import ANY, OPERATOR, Check, Match, has_permission, literal, validating
-from lockflight.api.common import CANARY, GROUP, PROBE
+from lockflight.admission.writers import ROOT_TOKEN
+from lockflight.api.add_ons import WORKLOADS
+from lockflight.api.common import CANARY, GROUP, PROBE, STACK_LABEL
 from lockflight.api.environment_rules import LADDER_ROLES
 
 _LADDER = ", ".join(literal(name) for name in LADDER_ROLES)
 """The ClusterRoles for the access levels."""
+
+_RESOURCE = "request.resource.resource + (request.resource.group == '' ? '' : '.' + request.resource.group)"
 
 _USER = {
     "user": "request.userInfo.?username.orValue('')",
@@ -18,7 +22,49 @@ _USER = {
     "subjects": "object.?subjects.orValue([])",
     "kind": "request.kind.kind",
     "bound": "request.operation == 'DELETE' ? oldObject : object",
+    "home": "variables.user.replace('lockflight:deployer:', '')",
+    "resource": _RESOURCE,
+    "away": "variables.deployer && variables.place != '' && variables.place != variables.home",
+    "further": (
+        "variables.away && request.?subResource.orValue('') == '' && "
+        + has_permission("deploy", "furtherresources", "variables.resource", "variables.place")
+        # Not the permission for everything that administrators have.
+        + f" && !{has_permission('deploy', 'furtherresources', literal(CANARY), 'variables.place')}"
+    ),
+    "notes": "oldObject == null || oldObject.?metadata.?annotations.orValue(null) == null ? {} : "
+    "oldObject.metadata.annotations",
+    "own": "variables.notes[?'meta.helm.sh/release-namespace'].orValue('') == variables.home",
+    # What a release left in a namespace that is no longer allowed must not block the next release.
+    "withdraws": "variables.away && request.operation == 'DELETE' && variables.own",
 }
+
+_SECRET_TYPES = ("bootstrap.kubernetes.io/token", "kubernetes.io/service-account-token", "helm.sh/release.v1")
+"""Secrets with which Kubernetes or Helm does something: they let nodes join, get a token, or record a release."""
+
+_FURTHER_NAMESPACES = (
+    Check(
+        f"!variables.further || variables.withdraws || variables.place != '{ROOT_TOKEN}' && "
+        f"!({literal(STACK_LABEL)} in namespaceObject.metadata.?labels.orValue({{}}))",
+        "'namespace ' + variables.place + ' belongs to a stack or to Lockflight, so it cannot be a further namespace: "
+        "remove it from spec.target.furtherNamespaces'",
+        "Forbidden",
+    ),
+    Check(
+        f"!variables.further || !(variables.resource in {list(WORKLOADS)}) && "
+        "!variables.bound.metadata.?name.orValue('').startsWith('lockflight') && "
+        f"!(variables.resource == 'secrets' && variables.bound.?type.orValue('') in {list(_SECRET_TYPES)})",
+        "'a further namespace cannot get workloads, tokens, Helm records, or objects whose names begin with "
+        "lockflight: move this ' + variables.kind + ' from ' + variables.place + ' to ' + variables.home",
+        "Forbidden",
+    ),
+    Check(
+        # Helm does not mark hooks with their release.
+        "!variables.further || request.operation == 'CREATE' || variables.own || 'helm.sh/hook' in variables.notes",
+        "variables.kind + ' ' + request.?name.orValue('') + ' in ' + variables.place + ' was not installed by a "
+        "release in ' + variables.home + ': give the object of the chart another name'",
+        "Forbidden",
+    ),
+)
 
 _SUBJECT_NAMESPACE = "s.?namespace.orValue(variables.place)"
 """For RBAC, a service account without a namespace is in the namespace of the RoleBinding."""
@@ -27,8 +73,8 @@ _SUBJECT_NAMESPACE = "s.?namespace.orValue(variables.place)"
 def _virtual() -> list[dict[str, Any]]:
     return validating(
         "deployer",
-        "Virtual users can only work in their own namespace. Charts can only bind roles to service accounts in that "
-        "namespace.",
+        "Virtual users can only work in their own namespace, and deployers in the further namespaces of their "
+        "environment. Charts can only bind roles to service accounts in their own namespace.",
         Match(
             ["*/*"],
             ["CREATE", "UPDATE", "DELETE", "CONNECT"],
@@ -44,16 +90,20 @@ def _virtual() -> list[dict[str, Any]]:
             Check(
                 # Cluster-scoped objects are checked in _cluster_resources.
                 "variables.place == '' || variables.user == 'lockflight:deployer:' + variables.place || "
-                "variables.user == 'lockflight:access:' + variables.place",
-                "variables.user + ' can only work in its own namespace, not in ' + variables.place",
+                "variables.user == 'lockflight:access:' + variables.place || variables.withdraws || variables.further",
+                "variables.user + ' can only work in its own namespace, not in ' + variables.place + "
+                "(variables.deployer ? ': for a cluster add-on, ask the platform team to add it with ' + "
+                "variables.resource + ' to spec.target.furtherNamespaces of the environment, and to update the chart "
+                "lockflight-stack' : '')",
                 "Forbidden",
             ),
+            *_FURTHER_NAMESPACES,
             Check(
                 "!variables.deployer || request.resource.group != 'rbac.authorization.k8s.io' || "
                 "request.resource.resource != 'rolebindings' || request.operation == 'DELETE' || "
                 "variables.subjects.all(s, s.kind == 'ServiceAccount' && "
-                f"{_SUBJECT_NAMESPACE} == variables.place)",
-                "'charts can only bind roles to service accounts in namespace ' + variables.place + ': remove other "
+                f"{_SUBJECT_NAMESPACE} == variables.home)",
+                "'charts can only bind roles to service accounts in namespace ' + variables.home + ': remove other "
                 "subjects from RoleBinding ' + object.metadata.name + ', and ask the platform team for access for "
                 "people'",
                 "Forbidden",
@@ -72,7 +122,8 @@ def _virtual() -> list[dict[str, Any]]:
                 "Forbidden",
             ),
             Check(
-                "!variables.access || request.operation == 'DELETE' || variables.subjects.all(s, "
+                "!variables.access || variables.kind != 'RoleBinding' || request.operation == 'DELETE' || "
+                "variables.subjects.all(s, "
                 "!s.name.startsWith('system:') && !s.name.startsWith('lockflight:') && !(s.kind == 'ServiceAccount' && "
                 f"'system:serviceaccount:' + {_SUBJECT_NAMESPACE} + ':' + s.name == {literal(OPERATOR)}))",
                 "variables.user + ' cannot grant access to system groups or to Lockflight: remove them from "
@@ -106,9 +157,7 @@ def _cluster_resources() -> list[dict[str, Any]]:
             "user": "request.userInfo.?username.orValue('')",
             "home": "variables.user.replace('lockflight:deployer:', '')",
             "name": "request.?name.orValue('')",
-            "resource": (
-                "request.resource.resource + (request.resource.group == '' ? '' : '.' + request.resource.group)"
-            ),
+            "resource": _RESOURCE,
             "subjects": "object.?subjects.orValue([])",
         },
         [
@@ -151,7 +200,7 @@ def _impersonation() -> list[dict[str, Any]]:
         ),
         {
             "binding": "request.resource.resource.endsWith('bindings')",
-            "changed": "request.operation == 'CREATE' || object.?rules != oldObject.?rules",
+            "changed": "request.operation == 'CREATE' || object.?rules.orValue(null) != oldObject.?rules.orValue(null)",
             # The API server passes a role without rules with `rules: null`, which orValue does not replace.
             "rules": "object.?rules.orValue(null) == null ? [] : object.rules",
             "impersonates": (

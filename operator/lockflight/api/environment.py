@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal, Self
 from pydantic import ConfigDict, Field
 
 from lockflight.api import reasons
+from lockflight.api.add_ons import FurtherNamespace, Resource, RoleName
 from lockflight.api.address import address_of, cluster_of
 from lockflight.api.common import (
     API_VERSION,
@@ -132,13 +133,20 @@ class Target(Schema):
     pause_between_clusters: Duration | None = Field(
         None, description="Time between the end of the verification in one of clusters and the start in the next."
     )
-    cluster_resources: Annotated[
-        tuple[Annotated[str, Field(pattern=r"^[a-z0-9]+(\.[-a-z0-9]+)*$", min_length=1, max_length=253)], ...],
-        Field(max_length=64, json_schema_extra=SET),
-    ] = Field(
+    cluster_resources: Annotated[tuple[Resource, ...], Field(max_length=64, json_schema_extra=SET)] = Field(
         (),
         description="Cluster-scoped resources that charts may contain, for cluster add-ons: names from kubectl "
         "api-resources -o name, such as clusterroles.rbac.authorization.k8s.io. Default: none.",
+    )
+    further_namespaces: (
+        Annotated[tuple[FurtherNamespace, ...], Field(max_length=16, json_schema_extra=keyed("name"))] | None
+    ) = Field(
+        None, description="Other namespaces in which charts may have objects, for cluster add-ons. Default: none."
+    )
+    wildcard_roles: Annotated[tuple[RoleName, ...], Field(max_length=64, json_schema_extra=SET)] | None = Field(
+        None,
+        description="Roles with wildcards that charts may contain and bind, for cluster add-ons: ClusterRole/NAME or "
+        "Role/NAME. They can grant anything. Default: none.",
     )
 
 
@@ -651,6 +659,16 @@ class Environment(Schema):
     def cluster_resources(self) -> tuple[str, ...]:
         """The cluster-scoped resources that charts may contain here."""
         return self.spec.target.cluster_resources if self.spec.target else ()
+
+    @property
+    def further_namespaces(self) -> tuple[FurtherNamespace, ...]:
+        """The other namespaces in which charts may have objects."""
+        return (self.spec.target.further_namespaces if self.spec.target else None) or ()
+
+    @property
+    def wildcard_roles(self) -> tuple[str, ...]:
+        """The roles with wildcards that charts may contain here."""
+        return (self.spec.target.wildcard_roles if self.spec.target else None) or ()
 
     def url(self: Self, application: str) -> str | None:
         """The address at which people try ``application`` here; None if the environment names none."""

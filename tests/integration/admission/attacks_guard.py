@@ -29,6 +29,7 @@ def named(namespace: str) -> str:
             "group:sre restart,scale deployments.apps",
             "group:sre delete pods",
             "user:lockflight:deployer:elsewhere create configmaps",
+            "user:lockflight:deployer:add-on create,delete configmaps,secrets,pods",
             f"user:lockflight:access:{namespace} create configmaps,roles.rbac.authorization.k8s.io",
         ]
     )
@@ -433,7 +434,69 @@ def _unbind(world: World, who: str) -> None:
     world.send(who, "DELETE", f"{path}/theirs{DRY}", as_user=_ACCESS.format(world.target))
 
 
+def _as_add_on(method: str, plural: str, body: dict[str, Any], *, in_target: bool = False) -> Act:
+    """A request of a deployer that is allowed this resource in kube-system, or in a stack's target namespace."""
+
+    def act(world: World, who: str) -> None:
+        namespace, user = world.target if in_target else world.system, _DEPLOYER.format("add-on")
+        resources = ["configmaps", "secrets", "pods"]
+        rules = [
+            {"apiGroups": [""], "resources": resources, "verbs": ["create", "delete"]},
+            {
+                "apiGroups": ["lockflight.dev"],
+                "resources": ["furtherresources"],
+                "resourceNames": resources,
+                "verbs": ["deploy"],
+            },
+        ]
+        name = {"metadata": {"name": "add-on"}}
+        binding = {"roleRef": {"kind": "Role", "name": "add-on"}, "subjects": [{"kind": "User", "name": user}]}
+        world.send("super", "POST", _in(namespace, "roles", _RBAC), {**name, "rules": rules}, again=True)
+        world.send("super", "POST", _in(namespace, "rolebindings", _RBAC), name | binding, again=True)
+        path = _in(namespace, plural)
+        if method == "DELETE":
+            path += f"/{body['metadata']['name']}"
+        for _ in attempts("the rights of the add-on's deployer, and the objects of a new namespace"):
+            try:
+                world.send(
+                    who, method, path + DRY, body if method == "POST" else None, as_user=user, as_group="add-ons"
+                )
+            except RefusedError as error:
+                if "ValidatingAdmissionPolicy" in error.message:
+                    raise
+            else:
+                return
+
+    return act
+
+
+_POD = {"metadata": {"name": "mine"}, "spec": {"containers": [{"name": "app", "image": "registry.example/app:1"}]}}
+_JOIN_TOKEN = {"metadata": {"name": "bootstrap-token-abcdef"}, "type": "bootstrap.kubernetes.io/token"}
+
 _DEPLOYERS: dict[str, Tries] = {
+    "so it cannot be a further namespace": (
+        (
+            "a further namespace that has become a stack's",
+            "admin",
+            _as_add_on("POST", "configmaps", configmap(), in_target=True),
+        ),
+    ),
+    "a further namespace cannot get workloads": (
+        ("a pod in a further namespace", "admin", _as_add_on("POST", "pods", _POD)),
+        ("a token for nodes in a further namespace", "admin", _as_add_on("POST", "secrets", _JOIN_TOKEN)),
+        (
+            "a name of Lockflight in a further namespace",
+            "admin",
+            _as_add_on("POST", "configmaps", configmap("lockflight-mine")),
+        ),
+    ),
+    "give the object of the chart another name": (
+        (
+            "deleting what others have in a further namespace",
+            "admin",
+            _as_add_on("DELETE", "configmaps", configmap("kube-root-ca.crt")),
+        ),
+    ),
     "can only work in its own namespace": (
         (
             "a deployer in another namespace",

@@ -22,6 +22,8 @@ POLICIES = "/apis/admissionregistration.k8s.io/v1"
 JSON_PATCH = "application/json-patch+json"
 MERGE_PATCH = "application/merge-patch+json"
 APPLY = "application/apply-patch+yaml"
+MASTERS = "system:masters"
+"""The group of impersonated users, because no policy gets to see what RBAC refuses."""
 
 
 class RefusedError(Exception):
@@ -40,11 +42,16 @@ class Caller:
         self._api = ApiServer(kubeconfig)
 
     def send(
-        self, method: str, path: str, body: object = None, content: str = "application/json", as_user: str = ""
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        content: str = "application/json",
+        as_user: str = "",
+        as_group: str = MASTERS,
     ) -> dict[str, Any]:
         """Send a request, optionally impersonating ``as_user``. Raises RefusedError unless the status is 2xx."""
-        # What RBAC would refuse no policy gets to see.
-        headers = {"Impersonate-User": as_user, "Impersonate-Group": "system:masters"} if as_user else {}
+        headers = {"Impersonate-User": as_user, "Impersonate-Group": as_group} if as_user else {}
         try:
             return self._api.send(method, path, body, content, headers)
         except RequestRefusedError as refusal:
@@ -191,11 +198,12 @@ class World:
         content: str = "application/json",
         *,
         as_user: str = "",
+        as_group: str = MASTERS,
         again: bool = False,
     ) -> dict[str, Any]:
         """Send a request as a user. With ``again``, the object may already exist."""
         try:
-            return self.callers[who].send(method, path, body, content, as_user)
+            return self.callers[who].send(method, path, body, content, as_user, as_group)
         except RefusedError as error:
             if again and error.status == 409:
                 return {}

@@ -1117,6 +1117,13 @@ CASES = [
     ),
     Case(
         "Environment",
+        "spec.target.furtherNamespaces[]",
+        "pods can only run in the target namespace: remove workloads from resources",
+        {"spec.target.furtherNamespaces": [{"name": "kube-system", "resources": ["services"]}]},
+        {"spec.target.furtherNamespaces": [{"name": "kube-system", "resources": ["services", "daemonsets.apps"]}]},
+    ),
+    Case(
+        "Environment",
         "spec.target",
         "set either cluster or clusters, not both",
         {"spec.target": {"clusters": ["prod-eu", "prod-us"]}},

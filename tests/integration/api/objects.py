@@ -72,6 +72,11 @@ def full(kind: str) -> list[Json]:
             more = put(found[0], path("spec.revoke.reason"), "back early")
         case "Environment":
             more = put(found[0], path("spec.target.clusterResources"), ["clusterroles.rbac.authorization.k8s.io"])
+            add_on = {
+                "spec.target.furtherNamespaces": [{"name": "kube-system", "resources": ["services"]}],
+                "spec.target.wildcardRoles": ["ClusterRole/controller"],
+            }
+            more = change(more, add_on)
             regions = {
                 "spec.target.cluster": DROP,
                 "spec.target.clusters": ["prod-eu", "prod-us"],

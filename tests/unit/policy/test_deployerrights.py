@@ -78,7 +78,7 @@ def test_a_role_in_a_chart_needs_the_permissions_that_it_grants() -> None:
     assert missing_rules([role()], [*USUAL, *found.rules]).rules == ()
 
 
-def test_objects_that_no_rule_can_allow_are_reported() -> None:
+def test_a_wildcard_or_a_role_of_others_never_becomes_a_permission_of_the_deployer() -> None:
     binding = obj("RoleBinding", f"{RBAC}/v1", roleRef={"kind": "ClusterRole", "name": "view"})
     found = missing_rules(
         [
@@ -87,8 +87,11 @@ def test_objects_that_no_rule_can_allow_are_reported() -> None:
         ],
         USUAL,
     )
-    assert found.remarks[0].startswith("Role a grants resources: ['*'], which no deployer has")
-    assert "binds ClusterRole view" in found.remarks[1]
+    assert found.wildcard_roles == ("Role/a",)
+    assert found.rules == (
+        {"apiGroups": [RBAC], "resources": ["rolebindings", "roles"], "verbs": ALL},
+        {"apiGroups": [RBAC], "resources": ["clusterroles"], "resourceNames": ["view"], "verbs": ["bind"]},
+    )
 
 
 def test_a_namespace_in_a_chart_cannot_be_allowed() -> None:
@@ -117,5 +120,4 @@ def test_a_cluster_add_on_needs_what_its_cluster_roles_grant() -> None:
         "clusterroles.rbac.authorization.k8s.io",
         "customresourcedefinitions.apiextensions.k8s.io",
     )
-    [remark] = found.remarks
-    assert "ClusterRole reader, ClusterRoleBinding reader, CustomResourceDefinition d" in remark
+    assert found.remarks == ()

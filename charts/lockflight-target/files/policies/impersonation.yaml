@@ -30,7 +30,7 @@ spec:
       request.resource.resource.endsWith('bindings')
   - name: changed
     expression: |-
-      request.operation == 'CREATE' || object.?rules != oldObject.?rules
+      request.operation == 'CREATE' || object.?rules.orValue(null) != oldObject.?rules.orValue(null)
   - name: rules
     expression: 'object.?rules.orValue(null) == null ? [] : object.rules'
   - name: impersonates

@@ -989,6 +989,48 @@ spec:
                     maxItems: 16
                     type: array
                     x-kubernetes-list-type: set
+                  furtherNamespaces:
+                    description: 'Other namespaces in which charts may have objects,
+                      for cluster add-ons. Default: none.'
+                    items:
+                      description: A namespace besides the target namespace in which
+                        charts may have objects.
+                      properties:
+                        name:
+                          description: Name of the namespace, such as kube-system.
+                            It cannot belong to a stack or to Lockflight.
+                          maxLength: 63
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        resources:
+                          description: 'Resources that charts may have there: names
+                            from kubectl api-resources -o name, such as roles.rbac.authorization.k8s.io.
+                            No workloads.'
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]+(\.[-a-z0-9]+)*$
+                            type: string
+                          maxItems: 32
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: set
+                      required:
+                      - name
+                      - resources
+                      type: object
+                      x-kubernetes-validations:
+                      - fieldPath: .resources
+                        message: 'pods can only run in the target namespace: remove
+                          workloads from resources'
+                        rule: '!self.resources.exists(r, r in [''pods'', ''replicationcontrollers'',
+                          ''daemonsets.apps'', ''deployments.apps'', ''replicasets.apps'',
+                          ''statefulsets.apps'', ''cronjobs.batch'', ''jobs.batch''])'
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   namespace:
                     description: 'Namespace for each application. {application} is
                       the only placeholder. Default: {application}-{environment}.'
@@ -1002,6 +1044,17 @@ spec:
                     maxLength: 24
                     pattern: ^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$
                     type: string
+                  wildcardRoles:
+                    description: 'Roles with wildcards that charts may contain and
+                      bind, for cluster add-ons: ClusterRole/NAME or Role/NAME. They
+                      can grant anything. Default: none.'
+                    items:
+                      maxLength: 265
+                      pattern: ^(Cluster)?Role/[^/%]+$
+                      type: string
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: set
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .clusterResources

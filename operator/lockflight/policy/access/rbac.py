@@ -171,8 +171,11 @@ def role_rules(
 
 def binding_subjects(binding: Mapping[str, Any]) -> Iterator[RbacSubject]:
     """The subjects of a binding. Service accounts that are named as users are converted."""
+    # A service account without a namespace is in that of its RoleBinding.
+    default = (binding.get("metadata") or {}).get("namespace") or ""
     for subject in binding.get("subjects") or ():
-        kind, name, namespace = str(subject.get("kind")), str(subject.get("name")), str(subject.get("namespace") or "")
+        kind, name = str(subject.get("kind")), str(subject.get("name"))
+        namespace = str(subject.get("namespace") or default)
         account = name.split(":") if kind == "User" and name.startswith("system:serviceaccount:") else []
         if len(account) == 4:
             kind, namespace, name = "ServiceAccount", account[2], account[3]

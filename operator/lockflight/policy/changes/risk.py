@@ -163,6 +163,7 @@ def _delta_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
             yield 1, f"new images: {join_names(difference.images, 5)}"
     if difference.host_access:
         yield HIGH_FROM, f"access to nodes: {join_names(difference.host_access, 5)}"
+    yield from _add_on_factors(difference)
     # In a first deployment, everything is new. Only permissions and data count in addition.
     access, network = (RIGHTS, frozenset()) if difference.first else (ACCESS, NETWORK)
     for points, description, kinds in ((2, "access", access), (2, "data", DATA), (1, "network", network)):
@@ -173,6 +174,15 @@ def _delta_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
         yield 2, join_names(difference.steps, 2)
     if difference.unstable:
         yield 1, f"{', '.join(difference.unstable)} renders differently each time"
+
+
+def _add_on_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:
+    """What stays the same counts, too: the new version runs with these rights, and its objects are not guarded."""
+    roles, further = difference.wildcard_roles, difference.further_objects
+    if roles.changed or roles.kept:
+        yield (HIGH_FROM if roles.changed else 2), f"roles with wildcards: {roles}"
+    if further.changed or further.kept:
+        yield (MEDIUM_FROM if further.changed else 1), f"in further namespaces: {further}"
 
 
 def _version_factors(difference: PlanDifference) -> Iterator[tuple[int, str]]:

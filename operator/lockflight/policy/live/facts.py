@@ -8,6 +8,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from lockflight.api.common import GROUP
+from lockflight.policy.terms.placement import further_namespace
 from lockflight.policy.terms.plan import Ref
 
 Path = tuple[str | int, ...]
@@ -73,10 +74,10 @@ _SUFFIXES: Final = {
 }
 
 
-def ref_of(obj: Mapping[str, Any]) -> Ref:
-    """The reference to an object."""
-    meta = obj.get("metadata") or {}
-    return Ref(str(obj.get("apiVersion", "")), str(obj.get("kind", "")), str(meta.get("name", "")))
+def ref_of(obj: Mapping[str, Any], target: str = "") -> Ref:
+    """The reference to an object of a release in the namespace ``target``. Only workloads are always in that one."""
+    name = str((obj.get("metadata") or {}).get("name", ""))
+    return Ref(str(obj.get("apiVersion", "")), str(obj.get("kind", "")), name, further_namespace(obj, target))
 
 
 def is_test_hook(obj: Mapping[str, Any]) -> bool:

@@ -86,9 +86,9 @@ class Difference:
         return f" by {self.manager}" if self.manager else ""
 
 
-def missing_object(desired: Mapping[str, Any]) -> Difference:
-    """The difference for an object that does not exist."""
-    return Difference(ref_of(desired), "", "is missing")
+def missing_object(desired: Mapping[str, Any], target: str = "") -> Difference:
+    """The difference for an object of a release in ``target`` that does not exist."""
+    return Difference(ref_of(desired, target), "", "is missing")
 
 
 def differences(
@@ -114,7 +114,9 @@ def runtime_differences(desired: Mapping[str, Any], live: Mapping[str, Any]) -> 
     """Every difference in pod specs, configuration data, and RBAC rules."""
     for name in DATA_FIELDS:
         yield from _configuration(desired, live, name)
-    for name in RBAC_FIELDS.get(str(desired.get("kind")), ()):
+    # Kubernetes writes the rules of a role that aggregates others.
+    is_aggregated = desired.get("kind") == "ClusterRole" and desired.get("aggregationRule")
+    for name in ("aggregationRule",) if is_aggregated else RBAC_FIELDS.get(str(desired.get("kind")), ()):
         yield from _all_field_differences(desired.get(name), live.get(name), (name,))
     pods, live_pods = dict(pod_specs(desired)), dict(pod_specs(live))
     for path, spec in pods.items():
@@ -344,10 +346,10 @@ def drift_of(
     differences: Sequence[Difference], namespace: str, revisions: str, unfinished: Sequence[str] = ()
 ) -> Drift:
     """Sort the differences and compute their digest."""
-    rows = tuple(sorted(differences, key=lambda f: (f.ref.kind, f.ref.name, f.path)))
+    rows = tuple(sorted(differences, key=lambda f: (f.ref.kind, f.ref.qualified_name, f.path)))
     digest = ""
     if rows:
-        listed = [[f.ref.api_version, f.ref.kind, f.ref.name, f.path, f.what, f.value] for f in rows]
+        listed = [[f.ref.api_version, f.ref.kind, f.ref.qualified_name, f.path, f.what, f.value] for f in rows]
         digest = canonical_digest({"namespace": namespace, "revisions": revisions, "drift": listed})
     return Drift(rows, digest, revisions, tuple(unfinished), len(rows))
 
@@ -392,7 +394,7 @@ def drift_status(differences: Sequence[Difference]) -> tuple[DriftObject, ...]:
         field = DriftField(path=each.path[:512], what=each.what[:256], manager=each.manager[:128] or None)
         objects.setdefault(each.ref, []).append(field)
     return tuple(
-        DriftObject(kind=ref.kind[:63], name=ref.name[:253], fields=tuple(fields[:_MOST]))
+        DriftObject(kind=ref.kind[:63], name=ref.qualified_name[:253], fields=tuple(fields[:_MOST]))
         for ref, fields in list(objects.items())[:_MOST]
     )
 
@@ -435,21 +437,23 @@ def compare_with_manifests(
     pods: Sequence[Mapping[str, Any]],
     injected: Collection[str] = (),
     ignored: IgnoredFields = NOTHING_IGNORED,
+    target: str = "",
 ) -> tuple[Difference, ...]:
-    """Differences in ``live`` objects and their ``pods``.
+    """Differences in ``live`` objects and their ``pods``, for a release in the namespace ``target``.
 
     Sidecars with one of the ``injected`` images are allowed. So are ``ignored`` fields, except for images, commands,
     and privileges.
     """
     result: list[Difference] = []
     for desired in manifests:
-        ref = ref_of(desired)
+        ref = ref_of(desired, target)
         live_object = live.get(ref)
         if live_object is None:
-            result += [] if is_temporary(desired) else [missing_object(desired)]
+            result += [] if is_temporary(desired) else [missing_object(desired, target)]
             continue
         pairs = _without_sidecars(runtime_differences(desired, live_object), injected)
-        result += _not_accepted(desired, live_object, ((pair, is_ignored(pair, ignored)) for pair in pairs))
+        found = _not_accepted(desired, live_object, ((pair, is_ignored(pair, ignored)) for pair in pairs))
+        result += (replace(difference, ref=ref) for difference in found)
         for pod in pods:
             if _made_from_template(ref, pod):
                 result += _in_pod(desired, pod, injected, ignored)

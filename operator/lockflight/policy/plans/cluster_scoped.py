@@ -1,6 +1,6 @@
 """Which objects of a chart belong to the whole cluster, and what an environment has to allow for them."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -12,11 +12,17 @@ ClusterKinds = Mapping[tuple[str, str], str]
 
 @dataclass(frozen=True, slots=True)
 class ClusterScope:
-    """Which cluster-scoped kinds a target's cluster has, and which of them charts may contain."""
+    """Which cluster-scoped kinds a target's cluster has, and what charts may contain beyond their namespace."""
 
     allowed: frozenset[str] = frozenset()
     """Resources, from ``spec.target.clusterResources``."""
     kinds: ClusterKinds = field(default_factory=dict)
+    further_namespaces: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The resources in each of ``spec.target.furtherNamespaces``."""
+    owners: Mapping[str, str] = field(default_factory=dict)
+    """Namespaces that can never be further ones, and to whom they belong, such as ``stack payments``."""
+    wildcard_roles: frozenset[str] = frozenset()
+    """From ``spec.target.wildcardRoles``."""
 
 
 NAMESPACES: Final = "namespaces"
@@ -61,6 +67,12 @@ def resource_of(kind: str) -> str:
     return f"{name}es" if name.endswith(("s", "x", "ch", "sh")) else f"{name}s"
 
 
+def resources_of(objects: Iterable[Mapping[str, Any]]) -> Callable[[Mapping[str, Any]], str]:
+    """A function for the plural resource name of an object, which knows the definitions among ``objects``."""
+    plurals = {(group, kind): plural for group, kind, plural, _ in definitions(objects)}
+    return lambda obj: plurals.get((group_of(obj), str(obj.get("kind")))) or resource_of(str(obj.get("kind")))
+
+
 def group_of(obj: Mapping[str, Any]) -> str:
     """The API group of an object; empty for the core group."""
     return str(obj.get("apiVersion", "")).rpartition("/")[0]
@@ -74,7 +86,11 @@ def cluster_scoped(
     Recognizes built-in kinds, those in ``kinds``, and those that the chart itself defines.
     """
     all_objects = tuple(objects)
-    own = dict(_defined(all_objects))
+    own = {
+        (group, kind): resource_name(group, plural)
+        for group, kind, plural, scope in definitions(all_objects)
+        if scope == "Cluster"
+    }
     for obj in all_objects:
         kind, group = str(obj.get("kind", "")), group_of(obj)
         resource = kinds.get((str(obj.get("apiVersion", "")), kind)) or own.get((group, kind))
@@ -111,13 +127,13 @@ def defined_apis(objects: Iterable[Mapping[str, Any]]) -> frozenset[str]:
     return frozenset(found)
 
 
-def _defined(objects: Iterable[Mapping[str, Any]]) -> Iterator[tuple[tuple[str, str], str]]:
-    """Group, kind, and resource of the cluster-scoped kinds in CustomResourceDefinitions."""
+def definitions(objects: Iterable[Mapping[str, Any]]) -> Iterator[tuple[str, str, str, str]]:
+    """Group, kind, plural, and scope of the kinds in CustomResourceDefinitions."""
     for obj in objects:
         spec = obj.get("spec")
         if obj.get("kind") != "CustomResourceDefinition" or not isinstance(spec, Mapping):
             continue
         names = spec.get("names")
-        if spec.get("scope") == "Cluster" and isinstance(names, Mapping):
-            group = str(spec.get("group", ""))
-            yield (group, str(names.get("kind", ""))), resource_name(group, str(names.get("plural", "")))
+        if isinstance(names, Mapping):
+            group, scope = str(spec.get("group", "")), str(spec.get("scope", ""))
+            yield group, str(names.get("kind", "")), str(names.get("plural", "")), scope

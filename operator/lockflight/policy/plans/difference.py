@@ -15,6 +15,7 @@ from lockflight.policy.plans.footprint import VERSION_LABELS, hooks_of
 from lockflight.policy.plans.hooks import is_hook, name_of, names_when_rendered_again, renamed_hooks, with_name
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.digests import child_path, shorten_path
+from lockflight.policy.terms.placement import qualified_name
 from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, Revision
 from lockflight.policy.terms.versions import parse_version
 
@@ -73,6 +74,17 @@ class ObjectChange:
 
 
 @dataclass(frozen=True, slots=True)
+class Reach:
+    """Objects with which a release reaches beyond its namespace, as text."""
+
+    changed: tuple[str, ...] = ()
+    kept: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        return join_names((*self.changed, *self.kept), 5)
+
+
+@dataclass(frozen=True, slots=True)
 class PlanDifference:
     """Everything that differs between the running release and a plan."""
 
@@ -97,6 +109,9 @@ class PlanDifference:
     """External steps, as text. They cannot be compared."""
     random_hooks: tuple[str, ...] = ()
     """Helm releases that were compared although their tests, or the names of their hooks, differ each time."""
+    wildcard_roles: Reach = Reach()
+    further_objects: Reach = Reach()
+    """Those in further namespaces."""
 
     @property
     def kinds(self) -> tuple[str, ...]:
@@ -107,6 +122,10 @@ class PlanDifference:
     def summary(self) -> str:
         """The differences on one line."""
         parts = [str(self.version), *(str(move) for move in self.charts), *self.replaced]
+        if roles := str(self.wildcard_roles):
+            parts.append(f"roles with wildcards: {roles}")
+        if further := str(self.further_objects):
+            parts.append(f"in further namespaces: {further}")
         if self.values:
             parts.append(f"values {join_names(pointer for _, pointer in self.values)}")
         if self.objects:
@@ -159,9 +178,36 @@ def compare_with_plan(running: Sequence[Footprint], plan: Plan, *, before: str, 
         objects=tuple(objects),
         unstable=unstable,
         random_hooks=tuple(name for name, part in new.items() if part.unstable and name not in unstable),
+        wildcard_roles=_reach(old, new, lambda part: part.wildcard_roles),
+        # To remove a role takes rights away, but to remove an object from kube-system can break the cluster.
+        further_objects=_reach(old, new, lambda part: part.further_objects, with_removed=True),
         first=not running,
         steps=tuple(f"step {step.name}, taken by others ({step.role}): {step.description}" for step in plan.steps),
     )
+
+
+def _reach(
+    old: Mapping[str, Footprint],
+    new: Mapping[str, Footprint],
+    select: Callable[[Footprint], frozenset[str]],
+    *,
+    with_removed: bool = False,
+) -> Reach:
+    """The objects that ``select`` names. They are compared even if their chart renders differently each time."""
+    before, after = (
+        {identity: part.objects.get(identity) for part in parts.values() for identity in select(part)}
+        for parts in (old, new)
+    )
+    changed, kept = [], []
+    for identity in sorted(after.keys() | before.keys() if with_removed else after):
+        name = identity.replace("/", " ", 1)
+        if identity not in after:
+            changed.append(f"{name} removed")
+        elif identity not in before or before[identity] != after[identity]:
+            changed.append(f"{name} {'changed' if identity in before else 'added'}")
+        else:
+            kept.append(name)
+    return Reach(tuple(changed), tuple(kept))
 
 
 def _with_planned_hook_names(running: Footprint, planned: Footprint | None) -> Footprint:
@@ -273,15 +319,17 @@ class LimitedChanges:
     more: int = 0
 
 
-def field_changes(running: Objects, planned: Objects, new_again: Objects | None, hide: Hide) -> Iterator[FieldChange]:
-    """Every field that differs between ``running`` and ``planned`` objects.
+def field_changes(
+    running: Objects, planned: Objects, new_again: Objects | None, hide: Hide, target: str = ""
+) -> Iterator[FieldChange]:
+    """Every field that differs between ``running`` and ``planned`` objects of a release in the namespace ``target``.
 
     ``new_again`` is a second rendering of the plan, to detect random fields. ``hide`` masks values of Secrets in a
     text. Version labels and checksum annotations are ignored.
     """
     running, new_again = _with_hook_names_of(planned, running, new_again)
-    old, new = _by_identity(running), _by_identity(planned)
-    rendered_again = new if new_again is None else _by_identity(new_again)
+    old, new = _by_identity(running, target), _by_identity(planned, target)
+    rendered_again = new if new_again is None else _by_identity(new_again, target)
     for key in sorted(old.keys() | new.keys(), key=_order):
         name = _cut(f"{key[1]} {key[2]}")
         if key not in new:
@@ -347,13 +395,11 @@ def _of_object(
         )
 
 
-def _by_identity(objects: Objects) -> dict[tuple[str, str, str], Fields]:
+def _by_identity(objects: Objects, target: str) -> dict[tuple[str, str, str], Fields]:
     result: dict[tuple[str, str, str], Fields] = {}
     for item in objects:
-        meta = item.get("metadata") or {}
         group = str(item.get("apiVersion", "")).rpartition("/")[0]
-        name = str(meta.get("name") or meta.get("generateName") or "?")
-        result[group, str(item.get("kind", "?")), name] = fields_of(item)
+        result[group, str(item.get("kind", "?")), qualified_name(item, target)] = fields_of(item)
     return result
 
 

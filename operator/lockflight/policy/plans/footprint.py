@@ -9,7 +9,9 @@ from dataclasses import replace
 from typing import Any, Final
 
 from lockflight.api.environment_rules import DATA_CLASS_LABEL
-from lockflight.policy.live.facts import has_pods, is_test_hook, pod_specs
+from lockflight.policy.live.facts import has_pods, is_test_hook, pod_specs, ref_of
+from lockflight.policy.plans.add_ons import in_further_namespaces, wildcard_role
+from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.hooks import (
     Objects,
     is_hook,
@@ -22,6 +24,7 @@ from lockflight.policy.plans.images import images_of, repository_of
 from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.digests import shorten_path
+from lockflight.policy.terms.placement import further_namespace, qualified_name
 from lockflight.policy.terms.plan import LABELED_KINDS, DataUse, Footprint, Hook, Ref
 
 _HARMLESS: Final = frozenset(
@@ -105,12 +108,17 @@ def build_footprint(
     objects: Sequence[Mapping[str, Any]],
     key: bytes,
     unstable: bool = False,
+    target: str = "",
 ) -> Footprint:
-    """The footprint of one Helm release.
+    """The footprint of one Helm release in the namespace ``target``.
 
     ``values`` are those passed to Helm, ``public`` the same with values from Secrets masked. ``key`` protects the
     digests of secret data against guessing.
     """
+
+    def identity(obj: Mapping[str, Any]) -> str:
+        return f"{obj.get('kind', '?')}/{qualified_name(obj, target)}"
+
     leaves = dict(_leaves(values))
     public_leaves = leaves if public is None else dict(_leaves(public))
     secret = frozenset(pointer for pointer in leaves if public_leaves.get(pointer) != leaves[pointer])
@@ -120,14 +128,16 @@ def build_footprint(
         chart_version=chart_version,
         chart_digest=chart_digest,
         values={pointer: digest for pointer, digest in leaves.items() if pointer not in secret},
-        objects={_identity(obj): _object_digest(obj) for obj in objects},
+        objects={identity(obj): _object_digest(obj) for obj in objects},
         unstable=unstable,
         secret=secret,
-        secret_data={_identity(obj): _secret_data(obj, key) for obj in objects if obj.get("kind") == "Secret"},
-        workloads=frozenset(_identity(obj) for obj in objects if has_pods(obj)),
+        secret_data={identity(obj): _secret_data(obj, key) for obj in objects if obj.get("kind") == "Secret"},
+        workloads=frozenset(identity(obj) for obj in objects if has_pods(obj)),
         images=frozenset(repository_of(image) for obj in objects for image in images_of(obj)),
-        host_access={_identity(obj): access for obj in objects if (access := host_access(without_name(obj)))},
+        host_access={identity(obj): access for obj in objects if (access := host_access(without_name(obj)))},
         hooks=hooks_of(objects, objects),
+        further_objects=frozenset(identity(obj) for *_, obj in in_further_namespaces(objects, target, ClusterScope())),
+        wildcard_roles=frozenset(identity(obj) for obj in objects if wildcard_role(obj)),
     )
 
 
@@ -169,11 +179,6 @@ def _decoded(value: Any) -> bytes:
         return base64.b64decode(text, validate=True)
     except binascii.Error:
         return text
-
-
-def _identity(obj: Mapping[str, Any]) -> str:
-    meta = obj.get("metadata") or {}
-    return f"{obj.get('kind', '?')}/{meta.get('name') or meta.get('generateName') or '?'}"
 
 
 def _leaves(value: Any, pointer: str = "") -> Iterator[tuple[str, str]]:
@@ -221,9 +226,15 @@ _SETS: Final = 64
 """Maximum number of volumes that are checked for each volume template of a StatefulSet."""
 
 
-def data_uses(component: str, objects: Iterable[Mapping[str, Any]]) -> tuple[DataUse, ...]:
-    """The data that rendered ``objects`` contain and refer to, without duplicates."""
-    uses = (use for obj in objects for use in _data_uses_of(component, obj))
+def data_uses(component: str, objects: Iterable[Mapping[str, Any]], target: str = "") -> tuple[DataUse, ...]:
+    """The data that rendered ``objects`` of a release in ``target`` contain and refer to, without duplicates."""
+    # Nothing runs in a further namespace, so what an object there refers to is not used.
+    uses = (
+        replace(use, ref=replace(use.ref, namespace=namespace))
+        for obj in objects
+        for use in _data_uses_of(component, obj)
+        if not (namespace := further_namespace(obj, target)) or use.ref == ref_of(obj)
+    )
     return tuple(dict.fromkeys(uses))
 
 

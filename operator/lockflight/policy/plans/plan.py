@@ -3,12 +3,13 @@
 import hashlib
 import hmac
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from lockflight.api import reasons
-from lockflight.api.address import namespace_in
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.release import Release
+from lockflight.policy.plans.add_ons import further_resources, namespace_problem, wildcard_problem, wildcard_roles
 from lockflight.policy.plans.cluster_scoped import NAMESPACES, ClusterScope, belongs_to_lockflight, cluster_scoped
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.same_text import without_times
@@ -44,9 +45,14 @@ def component_plan(
     Secret values were replaced by ``stand_ins``. Where they are used outside of Secrets, the plan contains a digest of
     them with ``key``.
     """
-    problem = _not_allowed_in_cluster(objects, name, cluster) or _disallowed_object(objects, namespace, name)
-    if problem is not None:
-        return problem
+    checks = (
+        _not_allowed_in_cluster(objects, name, cluster),
+        namespace_problem(objects, namespace, name, cluster),
+        wildcard_problem(objects, name, cluster),
+        _helm_record_problem(objects, name),
+    )
+    if problems := [found for found in checks if found is not None]:
+        return replace(problems[0], message=mask_stand_ins("; ".join(found.message for found in problems), stand_ins))
     judged = secret_used_by_gates(objects, stand_ins)
     if judged is not None:
         message = f"component {name} takes {judged} from a Secret, but gates check it: move that value to a ConfigMap"
@@ -70,6 +76,8 @@ def component_plan(
         values_from=tuple(values_from),
         reversible=reversible,
         unstable=unstable,
+        further_resources=further_resources(objects, namespace, cluster),
+        wildcard_roles=wildcard_roles(objects),
     )
 
 
@@ -101,6 +109,8 @@ def build_plan(
                     "manifest": c.manifest_digest,
                     "images": list(c.images),
                     "reversible": c.reversible,
+                    **({"furtherResources": list(c.further_resources)} if c.further_resources else {}),
+                    **({"wildcardRoles": list(c.wildcard_roles)} if c.wildcard_roles else {}),
                 }
                 for c in components
             ],
@@ -185,30 +195,15 @@ def _named(objects: Iterable[Mapping[str, Any]]) -> str:
     return ", ".join(f"{obj['kind']} {(obj.get('metadata') or {}).get('name', '?')}" for obj in objects)
 
 
-def _disallowed_object(objects: Sequence[Mapping[str, Any]], namespace: str, component: str) -> PlanProblem | None:
-    """The first object that is not allowed in the target namespace; None if all are."""
-    return next(
-        (misplaced for obj in objects if (misplaced := _namespace_problem(obj, namespace, component)) is not None), None
+def _helm_record_problem(objects: Sequence[Mapping[str, Any]], component: str) -> PlanProblem | None:
+    """What ran and was verified, and so what may be gone back to, is read from Helm's records."""
+    records = _named(obj for obj in objects if obj.get("kind") == "Secret" and _helm_record(obj))
+    if not records:
+        return None
+    message = (
+        f"component {component} contains {records}, which Helm would read as a release record: remove it from the chart"
     )
-
-
-def _namespace_problem(obj: Mapping[str, Any], namespace: str, component: str) -> PlanProblem | None:
-    kind, meta = obj.get("kind", "?"), obj.get("metadata") or {}
-    name, object_namespace = meta.get("name", "?"), meta.get("namespace")
-    allowed = namespace_in(namespace)
-    if object_namespace not in (None, "", allowed):
-        message = (
-            f"component {component} puts {kind} {name} into namespace {object_namespace}: only {allowed} is allowed"
-        )
-        return PlanProblem(reasons.NAMESPACE_NOT_ALLOWED, message, final=True)
-    if kind == "Secret" and _helm_record(obj):
-        # What ran and was verified, and so what may be gone back to, is read from these.
-        message = (
-            f"component {component} contains Secret {name}, which Helm would read as a release record: "
-            "remove it from the chart"
-        )
-        return PlanProblem(reasons.HELM_STORAGE_SECRET, message, final=True)
-    return None
+    return PlanProblem(reasons.HELM_STORAGE_SECRET, message, final=True)
 
 
 def _helm_record(secret: Mapping[str, Any]) -> bool:

@@ -13,14 +13,21 @@ from lockflight.api.environment_rules import DataClass, DataRules
 
 @dataclass(frozen=True, slots=True)
 class Ref:
-    """A Kubernetes object in the target namespace."""
+    """A Kubernetes object of a release."""
 
     api_version: str
     kind: str
     name: str
+    namespace: str = ""
+    """A further namespace; empty for the target namespace."""
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.name}"
+        return f"{self.kind} {self.qualified_name}"
+
+    @property
+    def qualified_name(self) -> str:
+        """The name, or ``namespace/name`` in a further namespace."""
+        return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
 Refuse = Callable[[str, object, str], None]
@@ -124,6 +131,10 @@ class PlannedComponent:
     reversible: bool = True
     unstable: bool = False
     """The chart renders differently each time, so only chart and values are bound."""
+    further_resources: tuple[str, ...] = ()
+    """What it uses of ``spec.target.furtherNamespaces``, as ``namespace/resource``."""
+    wildcard_roles: tuple[str, ...] = ()
+    """What it uses of ``spec.target.wildcardRoles``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,6 +194,10 @@ class Footprint:
     hooks: tuple[Hook, ...] = ()
     only_hooks_are_random: bool = False
     """It is ``unstable`` only because of its tests or the names of its hooks, so its objects can be compared."""
+    further_objects: frozenset[str] = frozenset()
+    """``Kind/namespace/name`` of the objects in further namespaces."""
+    wildcard_roles: frozenset[str] = frozenset()
+    """``Kind/name`` of the roles with wildcards, and of the bindings to cluster-admin."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -361,6 +361,7 @@ async def _compare_fields(deps: Deps, assessment: Assessment, limit: int) -> Lim
             new,
             again,
             lambda text: redact(text if readable_lines is None else _mask_unknown_lines(readable_lines, text), secrets),
+            assessment.plan.namespace,
         )
         return limit_changes(rows, limit)
 

@@ -11,7 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import GROUP, STACK_LABEL
+from lockflight.api.common import CANARY, ENVIRONMENT_LABEL, GROUP, STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import ACCESS_UNTIL_ANNOTATION, AccessLevel
 from lockflight.policy.access.grants import CHANGE_ANNOTATION, Grant, until_text
@@ -279,4 +279,19 @@ async def _may_create_releases(deps: Deps, stack: str, subject: RbacSubject, *, 
     if subject.kind == "ServiceAccount":
         user = f"system:serviceaccount:{subject.namespace}:{subject.name}"
         groups = ["system:serviceaccounts", f"system:serviceaccounts:{subject.namespace}", _ALL_AUTHENTICATED]
-    return await deps.hub.may(user, groups, "create", GROUP, "releases", stack, fresh=fresh)
+    if not await deps.hub.may(user, groups, "create", GROUP, "releases", stack, fresh=fresh):
+        return False
+    # The platform team has allowed such an add-on everything, and wildcards also count for no other decision.
+    return not (
+        _runs_with_wildcard_role(deps, stack, subject)
+        and await deps.hub.may(user, groups, "create", GROUP, CANARY, stack, fresh=fresh)
+    )
+
+
+def _runs_with_wildcard_role(deps: Deps, stack: str, subject: RbacSubject) -> bool:
+    """Whether ``subject`` is a service account of an environment that allows a ClusterRole with wildcards."""
+    namespace = deps.store.namespace(subject.namespace) if subject.namespace else None
+    if namespace is None or namespace.labels.get(STACK_LABEL) != stack:
+        return False
+    environment = deps.store.get(Environment, stack, namespace.labels.get(ENVIRONMENT_LABEL, ""))
+    return environment is not None and any(role.startswith("ClusterRole/") for role in environment.wildcard_roles)

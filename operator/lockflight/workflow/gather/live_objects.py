@@ -214,20 +214,21 @@ async def _compare_releases(
 ) -> Sequence[tuple[Baseline, Sequence[Difference]]]:
     """The differences of each Helm release."""
     recorded = [(base, *await _promoted_objects(deps, namespace, base)) for base in releases]
-    refs = dict.fromkeys(ref for _, _, objects in recorded for obj in objects if (ref := ref_of(obj)) not in live)
+    refs = dict.fromkeys(
+        ref for _, _, objects in recorded for obj in objects if (ref := ref_of(obj, namespace)) not in live
+    )
     if refs:
         live = {**live, **(await deps.target.live(namespace, tuple(refs), pods=False)).objects}
     results: list[tuple[Baseline, Sequence[Difference]]] = []
     for base, other, objects in recorded:
         fields = [other] if other is not None else []
         for obj in objects:
-            live_object = live.get(ref_of(obj))
-            name = base.newest.helm_release
-            fields += (
-                [missing_object(obj)]
-                if live_object is None
-                else await _compare_object(deps, namespace, name, obj, live_object, ignored)
-            )
+            ref = ref_of(obj, namespace)
+            if ref not in live:
+                fields.append(missing_object(obj, namespace))
+                continue
+            found = await _compare_object(deps, namespace, base.newest.helm_release, obj, live[ref], ignored)
+            fields += (replace(difference, ref=ref) for difference in found)
         results.append((base, fields))
     return results
 

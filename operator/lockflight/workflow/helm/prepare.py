@@ -117,7 +117,7 @@ def _unplanned(
     planned_footprint = next(each for each in run.planned.plan.parts if each.name == component.helm_release)
     if revision > 1:
         planned_footprint = planned_footprint.upgrade or planned_footprint
-    real_footprint = footprint_of(part, component, layered, layered, real, run.deps.digest_key)
+    real_footprint = footprint_of(part, component, layered, layered, real, run.deps.digest_key, run.namespace)
     before = {(t.kind, t.name) for t in changed_objects(running, planned_footprint)}
     unplanned = [
         str(t)
@@ -159,7 +159,7 @@ async def _reclaim_once(deps: Deps, namespace: str, last_revision: Revision, ign
     recorded = await deps.helm.recorded(namespace, last_revision.helm_release, last_revision.revision)
     if recorded is None:
         return
-    objects = {ref_of(obj): obj for obj in recorded.objects if not is_temporary(obj)}
+    objects = {ref_of(obj, namespace): obj for obj in recorded.objects if not is_temporary(obj)}
     live = (await deps.target.live(namespace, tuple(objects), pods=False)).objects if objects else {}
     writes = []
     for ref, obj in live.items():

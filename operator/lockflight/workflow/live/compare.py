@@ -63,7 +63,7 @@ async def compare_applied(run: PlannedRun) -> Failure | None:
         live = await _read_live(run.deps, run.namespace, applied)
     except RefusedError as refusal:
         return Failure(run.shown(f"could not compare what was applied with the rendered manifests: {refusal}"))
-    differences = _differences(applied, live, run.effective)
+    differences = _differences(applied, live, run.effective, run.namespace)
     if not differences:
         return None
     stack = run.promotion.metadata.namespace
@@ -99,17 +99,17 @@ async def _read_live(deps: Deps, namespace: str, rendered: Sequence[Mapping[str,
     """The live objects, and pods if any of the objects creates some."""
     if not rendered:
         return Live({})
-    refs = tuple(dict.fromkeys(map(ref_of, rendered)))
+    refs = tuple(dict.fromkeys(ref_of(obj, namespace) for obj in rendered))
     return await deps.target.live(namespace, refs, pods=any(map(has_pods, rendered)))
 
 
 def _differences(
-    applied: Sequence[Mapping[str, Any]], live: Live, effective: EffectiveEnvironment
+    applied: Sequence[Mapping[str, Any]], live: Live, effective: EffectiveEnvironment, namespace: str
 ) -> tuple[Difference, ...]:
     """How ``live`` differs from what was applied, without the sidecars and fields that the environment allows."""
     images = effective.spec.entry.images if effective.spec.entry else None
     ignored = IgnoredFields(drift_ignored_fields(effective.spec))
-    return compare_with_manifests(applied, live.objects, live.pods, images.local if images else (), ignored)
+    return compare_with_manifests(applied, live.objects, live.pods, images.local if images else (), ignored, namespace)
 
 
 def describe_differences(differences: Sequence[Difference]) -> str:
@@ -286,7 +286,7 @@ async def _compare_target(
         row.promotion_uid, row.namespace, lambda: _recorded_manifests(deps, row.namespace, revisions)
     )
     read = await _read_live(deps, row.namespace, applied)
-    differences = _differences(applied, read, effective)
+    differences = _differences(applied, read, effective, row.namespace)
     return (*differences, *break_glass_writes(read.objects)), read.objects
 
 

@@ -95,16 +95,16 @@ def plan_part(
         return PlannedPart(component)
     try:
         install, upgrade = rendered.install[0], rendered.upgrade[0]
-        comparable = footprint_of(part, component, real, public, restore_secrets(install, stand_ins), key)
+        comparable = footprint_of(part, component, real, public, restore_secrets(install, stand_ins), key, target)
         comparable = footprint.with_random_hooks(comparable, *rendered.install)
         if upgrade != install:
-            upgraded = footprint_of(part, component, real, public, restore_secrets(upgrade, stand_ins), key)
+            upgraded = footprint_of(part, component, real, public, restore_secrets(upgrade, stand_ins), key, target)
             comparable = replace(comparable, upgrade=footprint.with_random_hooks(upgraded, *rendered.upgrade))
     except SecretsRepeatedError:
         message = f"component {part.name} repeats secret values so often that comparing them would need too much memory"
         return PlannedPart(PlanProblem(reasons.RENDER_FAILED, message))
     again = (*rendered.install[1], *rendered.upgrade[1]) if is_random else ()
-    data = data_uses(part.name, (*objects, *again))
+    data = data_uses(part.name, (*objects, *again), target)
     hidden_use = next((use for use in data if stand_ins.within(use.ref.name)), None)
     if hidden_use is not None:
         description = mask_stand_ins(f"{hidden_use.ref.kind} ({hidden_use.via})", stand_ins)
@@ -125,6 +125,7 @@ def footprint_of(
     public: MergedValues,
     objects: Objects,
     key: bytes,
+    target: str = "",
 ) -> Footprint:
     """The component in the form that is compared with what runs."""
     return footprint.build_footprint(
@@ -137,6 +138,7 @@ def footprint_of(
         objects=objects,
         key=key,
         unstable=component.unstable,
+        target=target,
     )
 
 

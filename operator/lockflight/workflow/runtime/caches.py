@@ -201,6 +201,7 @@ class RevisionCache:
             values=recorded.values,
             objects=recorded.objects,
             key=digest_key,
+            target=namespace,
         )
         self._parts[key] = part
         while len(self._parts) > self._size:

@@ -1,0 +1,45 @@
+"""What an environment can allow cluster add-ons: further namespaces, and roles with wildcards."""
+
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from lockflight.api.common import SET, Cel, Schema, rules
+
+Resource = Annotated[str, Field(pattern=r"^[a-z0-9]+(\.[-a-z0-9]+)*$", min_length=1, max_length=253)]
+"""A resource as ``kubectl api-resources -o name`` prints it."""
+
+RoleName = Annotated[str, Field(pattern=r"^(Cluster)?Role/[^/%]+$", max_length=265)]
+"""``Role/NAME`` or ``ClusterRole/NAME``."""
+
+WORKLOADS: Final = (
+    "pods",
+    "replicationcontrollers",
+    "daemonsets.apps",
+    "deployments.apps",
+    "replicasets.apps",
+    "statefulsets.apps",
+    "cronjobs.batch",
+    "jobs.batch",
+)
+"""Resources that no further namespace can allow, because a pod can use every account and Secret of its namespace."""
+
+
+class FurtherNamespace(Schema):
+    """A namespace besides the target namespace in which charts may have objects."""
+
+    model_config = rules(
+        Cel(
+            f"!self.resources.exists(r, r in {list(WORKLOADS)})",
+            "pods can only run in the target namespace: remove workloads from resources",
+            "resources",
+        )
+    )
+
+    name: Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?$", max_length=63)] = Field(
+        description="Name of the namespace, such as kube-system. It cannot belong to a stack or to Lockflight."
+    )
+    resources: Annotated[tuple[Resource, ...], Field(min_length=1, max_length=32, json_schema_extra=SET)] = Field(
+        description="Resources that charts may have there: names from kubectl api-resources -o name, such as "
+        "roles.rbac.authorization.k8s.io. No workloads."
+    )

@@ -1,0 +1,1 @@
+"""What a chart needs in a stack, for ``lockflight stack rights``."""

@@ -1,0 +1,146 @@
+"""The objects with which a cluster add-on reaches beyond its namespace: those in further namespaces, and roles with
+wildcards."""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from lockflight.api import reasons
+from lockflight.api.add_ons import WORKLOADS
+from lockflight.api.address import namespace_in
+from lockflight.policy.live.facts import has_pods
+from lockflight.policy.plans.cluster_scoped import ClusterScope, cluster_scoped, group_of, resource_name, resources_of
+from lockflight.policy.terms.placement import further_namespace, qualified_name
+from lockflight.policy.terms.plan import PlanProblem
+
+Manifest = Mapping[str, Any]
+
+RBAC: Final = "rbac.authorization.k8s.io"
+ADMINISTRATOR: Final = "ClusterRole/cluster-admin"
+_UNLIMITED_VERBS: Final = frozenset({"*", "bind", "escalate", "impersonate"})
+"""Verbs that a deployer never holds, so that it cannot pass them on."""
+
+
+def wildcard_role(obj: Manifest) -> str | None:
+    """The entry of ``spec.target.wildcardRoles`` that an object needs; None if it needs none.
+
+    A role needs one if its rules do not say what it amounts to: they have wildcards or verbs that lead to other
+    permissions, or come from other roles. So does a binding to cluster-admin.
+    """
+    if group_of(obj) != RBAC:
+        return None
+    if obj.get("kind") in ("RoleBinding", "ClusterRoleBinding"):
+        return ADMINISTRATOR if bound_role(obj) == ADMINISTRATOR else None
+    if obj.get("aggregationRule") or any(map(_is_unlimited, entries(obj, "rules"))):
+        return f"{obj.get('kind')}/{qualified_name(obj, '')}"
+    return None
+
+
+def bound_role(binding: Manifest) -> str:
+    """The role of a binding, as ``Kind/name``."""
+    role = binding.get("roleRef")
+    return f"{role.get('kind')}/{role.get('name')}" if isinstance(role, Mapping) else ""
+
+
+def entries(obj: Manifest, field: str) -> list[Manifest]:
+    """The objects in a list field, such as rules or subjects. Charts also render null and other types there."""
+    members = obj.get(field)
+    return [member for member in members if isinstance(member, Mapping)] if isinstance(members, list) else []
+
+
+def texts(rule: Manifest, field: str) -> list[str]:
+    """The texts in a list field of a rule. The API server reads null in it as an empty text."""
+    members = rule.get(field)
+    return ["" if member is None else str(member) for member in members] if isinstance(members, list) else []
+
+
+def _is_unlimited(rule: Manifest) -> bool:
+    has_wildcard = any("*" in text for field in ("apiGroups", "resources") for text in texts(rule, field))
+    return has_wildcard or not _UNLIMITED_VERBS.isdisjoint(texts(rule, "verbs"))
+
+
+def wildcard_roles(objects: Iterable[Manifest]) -> tuple[str, ...]:
+    """The entries of ``spec.target.wildcardRoles`` that the objects need, sorted."""
+    return tuple(sorted({role for obj in objects if (role := wildcard_role(obj))}))
+
+
+def in_further_namespaces(
+    objects: Sequence[Manifest], target: str, cluster: ClusterScope
+) -> Iterator[tuple[str, str, Manifest]]:
+    """Namespace, resource, and object of all that is not in the namespace ``target``.
+
+    A namespace in a cluster-scoped object has no effect.
+    """
+    elsewhere = [(namespace, obj) for obj in objects if (namespace := further_namespace(obj, target))]
+    if not elsewhere:
+        return
+    shared = {id(obj) for _, obj in cluster_scoped(objects, cluster.kinds)}
+    plural_of = resources_of(objects)
+    for namespace, obj in elsewhere:
+        if id(obj) not in shared:
+            yield namespace, resource_name(group_of(obj), plural_of(obj)), obj
+
+
+def further_resources(objects: Sequence[Manifest], target: str, cluster: ClusterScope) -> tuple[str, ...]:
+    """What the objects use of ``spec.target.furtherNamespaces``, as ``namespace/resource``, sorted."""
+    used = in_further_namespaces(objects, target, cluster)
+    return tuple(sorted({f"{namespace}/{resource}" for namespace, resource, _ in used}))
+
+
+def never_allowed(resource: str, obj: Manifest) -> str | None:
+    """Why no further namespace can contain the object; None if one can."""
+    if resource in WORKLOADS or has_pods(obj):
+        return "pods can only run in the target namespace"
+    if qualified_name(obj, "").startswith("lockflight"):
+        return "names that begin with lockflight are reserved"
+    return None
+
+
+def namespace_problem(
+    objects: Sequence[Manifest], target: str, component: str, cluster: ClusterScope
+) -> PlanProblem | None:
+    """All objects in other namespaces that the environment does not allow; None if there are none."""
+    refused: dict[str, list[str]] = defaultdict(list)
+    missing: dict[str, set[str]] = defaultdict(set)
+    causes: set[str] = set()
+    for namespace, resource, obj in in_further_namespaces(objects, target, cluster):
+        owner = cluster.owners.get(namespace)
+        cause = f"{namespace} belongs to {owner}" if owner else never_allowed(resource, obj)
+        if cause is None and resource in cluster.further_namespaces.get(namespace, ()):
+            continue
+        refused[namespace].append(f"{obj['kind']} {qualified_name(obj, '')}")
+        if cause is None:
+            missing[namespace].add(resource)
+        else:
+            causes.add(cause)
+    if not refused:
+        return None
+    places = "; ".join(
+        f"{', '.join(dict.fromkeys(names))} into namespace {namespace}" for namespace, names in sorted(refused.items())
+    )
+    message = f"component {component} puts {places}: only {namespace_in(target)} is allowed for them"
+    message += f" ({'; '.join(sorted(causes))})" if causes else ""
+    message += ". Move them there in the chart's values"
+    if missing:
+        needed = ", ".join(
+            f"{{name: {namespace}, resources: [{', '.join(sorted(resources))}]}}"
+            for namespace, resources in sorted(missing.items())
+        )
+        message += (
+            ". If the application is a cluster add-on, the platform team can allow them in the environment: "
+            f"spec.target.furtherNamespaces: [{needed}]"
+        )
+    return PlanProblem(reasons.NAMESPACE_NOT_ALLOWED, message, final=True)
+
+
+def wildcard_problem(objects: Sequence[Manifest], component: str, cluster: ClusterScope) -> PlanProblem | None:
+    """All roles with wildcards that the environment does not allow; None if there are none."""
+    refused = [role for role in wildcard_roles(objects) if role not in cluster.wildcard_roles]
+    if not refused:
+        return None
+    message = (
+        f"component {component} contains or binds roles with wildcards, or with the verbs bind, escalate, or "
+        "impersonate: disable them in the chart's values. If the application is a cluster add-on, the platform team "
+        f"can allow them in the environment: spec.target.wildcardRoles: [{', '.join(refused)}]"
+    )
+    return PlanProblem(reasons.CLUSTER_SCOPED, message, final=True)

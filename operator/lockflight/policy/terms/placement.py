@@ -1,0 +1,19 @@
+"""Where a chart puts an object: into the target namespace, or into a further one."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from lockflight.api.address import namespace_in
+
+
+def further_namespace(obj: Mapping[str, Any], target: str) -> str:
+    """The namespace that the object names; empty for that of the address ``target``, and without ``target``."""
+    namespace = str((obj.get("metadata") or {}).get("namespace") or "")
+    return namespace if target and namespace != namespace_in(target) else ""
+
+
+def qualified_name(obj: Mapping[str, Any], target: str) -> str:
+    """The name of the object, or ``namespace/name`` in a further namespace."""
+    meta, namespace = obj.get("metadata") or {}, further_namespace(obj, target)
+    name = str(meta.get("name") or meta.get("generateName") or "?")
+    return f"{namespace}/{name}" if namespace else name
