@@ -18,7 +18,7 @@ from lockflight.policy.audit.archive import TrailOrders, read_orders
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import ConflictError, GoneError, PortError
-from lockflight.ports.kubernetes import JobResult, Live
+from lockflight.ports.kubernetes import JobResult, Live, RefusedUpdate
 from lockflight.ports.operator import Clock
 from tests.fakes.clock import FakeClock
 
@@ -42,6 +42,11 @@ class FakeCluster:
         """The live objects of Helm releases in a namespace."""
         self.owned: list[tuple[str, Sequence[Mapping[str, Any]]]] = []
         """Objects whose fields were assigned to another manager."""
+        self.immutable: dict[str, str] = {}
+        """By kind: a field of the spec that cannot be changed."""
+        self.deleted: list[tuple[str, str, bool]] = []
+        """Kind and name of deleted live objects, and whether their dependents were orphaned."""
+        self._deleted_objects: list[tuple[str, Mapping[str, Any]]] = []
         self.pods: list[Mapping[str, Any]] = []
         self.labeled: dict[tuple[str, Ref], Mapping[str, str]] = {}
         """Labels of PVCs, Secrets, and ConfigMaps in target namespaces."""
@@ -250,6 +255,23 @@ class FakeCluster:
         self._check_request("apply", obj["kind"], namespace, obj["metadata"]["name"])
         there = next((o for ref, o in self.lives(namespace).items() if ref == ref_of(obj)), {})
         return cast(Mapping[str, Any], _merge(there, obj))
+
+    async def refused_update(self, namespace: str, obj: Mapping[str, Any]) -> RefusedUpdate | None:
+        self._check_request("dry run", obj["kind"], namespace, obj["metadata"]["name"])
+        live, field = self.lives(namespace).get(ref_of(obj)), self.immutable.get(obj["kind"])
+        if live is None or field is None or live["spec"].get(field) == obj["spec"].get(field):
+            return None
+        live = {**live, "metadata": obj["metadata"] | live["metadata"]}
+        return None if (namespace, live["spec"]) in self._deleted_objects else RefusedUpdate((f"spec.{field}",), live)
+
+    async def delete_object(self, namespace: str, live: Mapping[str, Any], *, orphan: bool) -> bool:
+        self._check_request("delete", live["kind"], namespace, live["metadata"]["name"])
+        self.deleted.append((live["kind"], live["metadata"]["name"], orphan))
+        self._deleted_objects.append((namespace, live["spec"]))
+        return True
+
+    async def apply_object(self, namespace: str, obj: Mapping[str, Any]) -> None:
+        self._check_request("create", obj["kind"], namespace, obj["metadata"]["name"])
 
     async def own_fields(
         self, namespace: str, obj: Mapping[str, Any], managed_fields: Sequence[Mapping[str, Any]]

@@ -44,6 +44,14 @@ class SchemaMismatchError(UnreachableError):
     """Server-side apply cannot read the object, which the API server reports as an error of its own."""
 
 
+class InvalidError(RefusedError):
+    """The API server found the object invalid."""
+
+    def __init__(self, message: str, fields: tuple[str, ...]) -> None:
+        super().__init__(message)
+        self.fields = fields
+
+
 class UnauthenticatedError(UnreachableError):
     """The server does not accept the credentials, or no longer."""
 
@@ -397,7 +405,7 @@ def _error(status: int, headers: Mapping[str, str], text: bytes, request: str) -
         exists = is_status and answer.get("reason") == "AlreadyExists"
         return AlreadyExistsError(message) if exists else ConflictError(message)
     if status in _REFUSED:
-        return RefusedError(message)
+        return InvalidError(message, _invalid_fields(answer)) if status == 422 and is_status else RefusedError(message)
     if status == 401:
         return UnauthenticatedError(f"the API server refuses the credentials of Lockflight: {message}")
     if status == 500 and message.startswith("failed to create typed "):
@@ -405,6 +413,12 @@ def _error(status: int, headers: Mapping[str, str], text: bytes, request: str) -
     retry_after = headers.get("Retry-After")
     seconds = float(retry_after) if retry_after and retry_after.isdigit() else None
     return _BusyError(message, seconds, accepted=status != 429)
+
+
+def _invalid_fields(status: Mapping[str, Any]) -> tuple[str, ...]:
+    causes = (status.get("details") or {}).get("causes") or ()
+    # A rule about a whole custom resource has the field <nil>.
+    return tuple(dict.fromkeys(str(cause["field"]).replace("<nil>", "") for cause in causes if cause.get("field")))
 
 
 def _pause(problem: UnreachableError, attempt: int) -> float:

@@ -12,6 +12,7 @@ from typing import Any, Protocol
 from pydantic import ValidationError
 
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
+from lockflight.adapters.replacing import Replacements
 from lockflight.adapters.target import Jobs, LiveObjects
 from lockflight.adapters.versioned import Items, VersionedLists, read_versions
 from lockflight.api.common import (
@@ -34,7 +35,7 @@ from lockflight.policy.access.selftest import NO_FILES, StaticPolicies
 from lockflight.policy.audit.archive import TrailOrders, read_orders
 from lockflight.policy.terms.plan import Ref, access_user, deployer_user
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
-from lockflight.ports.kubernetes import Forgery, JobResult, Live, Registered
+from lockflight.ports.kubernetes import Forgery, JobResult, Live, RefusedUpdate, Registered
 from lockflight.ports.operator import Clock
 
 _RIGHTS_FOR = timedelta(seconds=10)
@@ -51,6 +52,7 @@ class KubeCluster:
         self._client = client
         self._clock = clock
         self._live = LiveObjects(client)
+        self._replacements = Replacements(client, self._live)
         self._rbac = VersionedLists(client, RbacObjects)
         self._namespaced_rbac: tuple[Items, Mapping[str, RbacObjects]] = ((), {})
         self._large_lists: SizedCache[str, tuple[AnyObject, ...]] = SizedCache(_MAX_LARGE_LIST_BYTES)
@@ -193,6 +195,18 @@ class KubeCluster:
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         """The result of applying ``obj`` again with Helm: a dry run as its deployer. Raises PortError."""
         return await self._live.reapplied(namespace, obj)
+
+    async def refused_update(self, namespace: str, obj: Mapping[str, Any]) -> RefusedUpdate | None:
+        """Whether ``obj`` changes immutable fields, by dry runs as its deployer. Raises PortError."""
+        return await self._replacements.refused_update(namespace, obj)
+
+    async def delete_object(self, namespace: str, live: Mapping[str, Any], *, orphan: bool) -> bool:
+        """Delete an object as its deployer. Returns whether it is gone. Raises PortError."""
+        return await self._replacements.delete(namespace, live, orphan=orphan)
+
+    async def apply_object(self, namespace: str, obj: Mapping[str, Any]) -> None:
+        """Apply an object as its deployer, with Helm's field manager. Raises PortError."""
+        await self._replacements.apply(namespace, obj)
 
     async def own_fields(
         self, namespace: str, obj: Mapping[str, Any], managed_fields: Sequence[Mapping[str, Any]]

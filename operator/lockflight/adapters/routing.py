@@ -14,7 +14,7 @@ from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
-from lockflight.ports.kubernetes import JobResult, Live
+from lockflight.ports.kubernetes import JobResult, Live, RefusedUpdate
 
 
 class AnyTarget:
@@ -59,6 +59,21 @@ class AnyTarget:
         """A dry run of applying an object again."""
         target, name = self._target_of(namespace)
         return await target.reapplied(name, obj)
+
+    async def refused_update(self, namespace: str, obj: Mapping[str, Any]) -> RefusedUpdate | None:
+        """Dry runs for immutable fields."""
+        target, name = self._target_of(namespace)
+        return await target.refused_update(name, obj)
+
+    async def delete_object(self, namespace: str, live: Mapping[str, Any], *, orphan: bool) -> bool:
+        """Delete an object."""
+        target, name = self._target_of(namespace)
+        return await target.delete_object(name, live, orphan=orphan)
+
+    async def apply_object(self, namespace: str, obj: Mapping[str, Any]) -> None:
+        """Apply an object."""
+        target, name = self._target_of(namespace)
+        await target.apply_object(name, obj)
 
     async def own_fields(
         self, namespace: str, obj: Mapping[str, Any], managed_fields: Sequence[Mapping[str, Any]]

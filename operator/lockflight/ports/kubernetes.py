@@ -104,6 +104,24 @@ class Target(Protocol):
         """The result of applying ``obj`` again with Helm: a dry run as the deployer of the target namespace."""
         ...
 
+    async def refused_update(self, namespace: str, obj: Mapping[str, Any]) -> "RefusedUpdate | None":
+        """Whether ``obj`` changes immutable fields of the live object, by dry runs as the deployer.
+
+        None if Helm can apply it, or if it is refused for another reason.
+        """
+        ...
+
+    async def delete_object(self, namespace: str, live: Mapping[str, Any], *, orphan: bool) -> bool:
+        """Delete the object with the UID of ``live`` as the deployer; with ``orphan``, what it owns stays.
+
+        Returns whether it is gone. Call it again until it is.
+        """
+        ...
+
+    async def apply_object(self, namespace: str, obj: Mapping[str, Any]) -> None:
+        """Apply an object as the deployer, with Helm's field manager."""
+        ...
+
     async def own_fields(
         self, namespace: str, obj: Mapping[str, Any], managed_fields: Sequence[Mapping[str, Any]]
     ) -> None:
@@ -165,6 +183,15 @@ class Forgery:
     name: str = ""
     user: str | None = None
     """The user to impersonate; None for the operator itself."""
+
+
+@dataclass(frozen=True, slots=True)
+class RefusedUpdate:
+    """An object that can only be changed by deleting the live one."""
+
+    fields: tuple[str, ...]
+    """As the API server names them; an empty name if it names none."""
+    live: Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
