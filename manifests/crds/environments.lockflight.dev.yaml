@@ -817,6 +817,25 @@ spec:
                 required:
                 - approvals
                 type: object
+              helm:
+                description: What charts may do beyond the defaults when they are applied.
+                properties:
+                  noWaitFor:
+                    description: Objects that need not become ready, as KIND/NAME, such as Deployment/worker-*.
+                    items:
+                      maxLength: 317
+                      pattern: ^[A-Za-z0-9*]+/[-a-z0-9.:*]+$
+                      type: string
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: set
+                  unknownFields:
+                    description: 'Ignore: the API server drops fields that it does not know. Default Refuse.'
+                    enum:
+                    - Refuse
+                    - Ignore
+                    type: string
+                type: object
               hold:
                 description: Pauses all promotions, rollbacks and automatic corrections in this environment until it is
                   removed.

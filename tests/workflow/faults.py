@@ -10,7 +10,7 @@ from typing import Any, Literal, TypeVar
 from lockflight.api.kinds import AnyObject
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.errors import UnreachableError
-from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
+from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult
 from tests.fakes import FakeCluster, FakeHelm
 
 T = TypeVar("T")
@@ -120,12 +120,13 @@ class FaultyHelm(FakeHelm):
         *,
         hooks: bool = True,
         contents: str = "",
+        options: ApplyOptions = DEFAULT_OPTIONS,
     ) -> HelmResult:
         if self._next_rollback is not None:
             self.hang_until(helm_release, self._next_rollback)
             self._next_rollback = None
         call = lambda: FakeHelm.rollback(  # noqa: E731
-            self, namespace, helm_release, revision, timeout, hooks=hooks, contents=contents
+            self, namespace, helm_release, revision, timeout, hooks=hooks, contents=contents, options=options
         )
         return await self.faults.around(f"rollback {helm_release}", call, lambda: self._half(helm_release, call()))
 

@@ -42,6 +42,7 @@ from lockflight.api.environment_rules import (
     DriftRules,
     DriftStatus,
     EmergencyControl,
+    HelmRules,
     Program,
     ProgramRef,
     SubjectAccess,
@@ -477,6 +478,7 @@ class EnvironmentSpec(Schema):
         None, description="true: no release can enter anymore. Running releases remain until they are removed."
     )
     timeout: Timeout | None = Field(None, description="Maximum duration of one Helm action. Default 10m.")
+    helm: HelmRules | None = Field(None, description="What charts may do beyond the defaults when they are applied.")
 
 
 class Item(Schema):

@@ -194,6 +194,21 @@ Pointer = Annotated[
 """A JSON pointer (RFC 6901) of at least two segments; ``*`` stands for any one segment, ``~0`` for ~, ``~1`` for /."""
 
 
+ObjectPattern = Annotated[str, Field(max_length=317, pattern=r"^[A-Za-z0-9*]+/[-a-z0-9.:*]+$")]
+
+
+class HelmRules(Schema):
+    """What charts may do beyond the defaults when they are applied."""
+
+    unknown_fields: Literal["Refuse", "Ignore"] | None = Field(
+        None, description="Ignore: the API server drops fields that it does not know. Default Refuse."
+    )
+    no_wait_for: Annotated[tuple[ObjectPattern, ...], Field(max_length=32, json_schema_extra=SET)] | None = Field(
+        None,
+        description="Objects that need not become ready, as KIND/NAME, such as Deployment/worker-*.",
+    )
+
+
 class DriftRules(Schema):
     """How running objects are compared with the last promotion."""
 

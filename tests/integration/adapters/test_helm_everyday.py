@@ -16,7 +16,7 @@ from lockflight.adapters.helm import HelmCli
 from lockflight.adapters.target import LiveObjects
 from lockflight.api.release import Chart
 from lockflight.devcluster.external import ClusterLike
-from lockflight.policy.live.facts import ref_of
+from lockflight.policy.live.facts import autoscaled, ref_of
 from lockflight.policy.plans.definitions import DIGEST_LABEL, as_manifest
 from lockflight.policy.terms.plan import deployer_user
 from lockflight.ports.charts import PulledChart
@@ -379,5 +379,6 @@ async def test_a_workload_keeps_its_replicas_when_it_gets_an_autoscaler(app: App
     await app.deploy(workload(replicas=3))
     await app.deploy(workload(), autoscaler(1))
     assert app.get("deployment")["spec"]["replicas"] == 3
+    assert autoscaled(app.get("deployment")), "the number is no drift"
     await app.deploy(workload(replicas=0), autoscaler(1))
     assert app.get("deployment")["spec"]["replicas"] == 0

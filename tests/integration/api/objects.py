@@ -73,6 +73,7 @@ def full(kind: str) -> list[Json]:
         case "Environment":
             more = put(found[0], path("spec.target.clusterResources"), ["clusterroles.rbac.authorization.k8s.io"])
             add_on = {
+                "spec.helm": {"unknownFields": "Ignore", "noWaitFor": ["Deployment/worker-*"]},
                 "spec.target.furtherNamespaces": [{"name": "kube-system", "resources": ["services"]}],
                 "spec.target.wildcardRoles": ["ClusterRole/controller"],
             }

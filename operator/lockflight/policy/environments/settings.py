@@ -1,4 +1,4 @@
-"""Merges settings for drift and emergencies with the tier's baseline, and checks that no tier can be skipped."""
+"""Merges settings for drift, Helm, and emergencies with the tier's baseline, and checks that no tier is skipped."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ from typing import Any, Final
 from lockflight.api.change_records import Bypass, IncidentSeverity
 from lockflight.api.common import RoleCount, Tier, parse_duration
 from lockflight.api.environment import ChangeControl, Environment, EnvironmentSpec, Require
-from lockflight.api.environment_rules import DriftMode, DriftRules, EmergencyControl, Ratify
+from lockflight.api.environment_rules import DriftMode, DriftRules, EmergencyControl, HelmRules, Ratify
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.required import merge_role_counts
@@ -61,6 +61,23 @@ def drift_rules_in_plan(spec: EnvironmentSpec) -> Mapping[str, Any]:
     mode = DriftMode.DETECT if drift_mode(spec) is DriftMode.CORRECT else drift_mode(spec)
     ignore = sorted(drift_ignored_fields(spec)) if mode is not DriftMode.OFF else []
     return {"drift": {"mode": mode.value, "ignore": ignore}} if (mode, ignore) != (usual, []) else {}
+
+
+def merge_helm_rules(
+    own: HelmRules | None, base: HelmRules | None, refuse: Callable[[str, object, str], None]
+) -> HelmRules | None:
+    """Merge an environment's rules for applying with its baseline's. Calls ``refuse`` for anything less strict."""
+    if own is None or base is None:
+        return own or base
+    if (own.unknown_fields, base.unknown_fields) == ("Ignore", "Refuse"):
+        refuse("helm.unknownFields", own.unknown_fields, "Refuse")
+    if own.no_wait_for and base.no_wait_for is not None and not set(own.no_wait_for) <= set(base.no_wait_for):
+        allowed = f"a subset of {list(base.no_wait_for)}" if base.no_wait_for else "none, as the baseline says"
+        refuse("helm.noWaitFor", list(own.no_wait_for), allowed)
+    return HelmRules(
+        unknown_fields=own.unknown_fields or base.unknown_fields,
+        no_wait_for=base.no_wait_for if own.no_wait_for is None else own.no_wait_for,
+    )
 
 
 # Emergencies.

@@ -149,6 +149,9 @@ def normalize_quantity(text: str) -> str:
 
 HELM: Final = "helm"
 AUTOSCALER: Final = "kube-controller-manager"
+_HANDOVER: Final = "lockflight-autoscaled"
+"""Holds the number of replicas until the autoscaler changes it: see tools/helm-engine/replicas.go."""
+_AUTOSCALERS: Final = (AUTOSCALER, "k3s", "keda")
 _CONTROLLERS: Final = (AUTOSCALER, "cloud-controller-manager", "kube-scheduler", "kubelet")
 _RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
 """What `kubectl rollout restart` leaves behind: it changes nothing of what runs."""
@@ -181,10 +184,12 @@ def manager_of(live: Mapping[str, Any], path: Path) -> str:
 
 
 def autoscaled(live: Mapping[str, Any]) -> bool:
-    """Whether a HorizontalPodAutoscaler controls the number of replicas."""
+    """Whether an autoscaler controls the number of replicas."""
     return any(
-        entry.get("manager") == AUTOSCALER
-        and entry.get("subresource") == "scale"
+        (
+            entry.get("manager") == _HANDOVER
+            or (entry.get("manager") in _AUTOSCALERS and entry.get("subresource") == "scale")
+        )
         and "f:replicas" in ((entry.get("fieldsV1") or {}).get("f:spec") or {})
         for entry in _managed_entries(live)
     )

@@ -10,6 +10,7 @@ from typing import Any, Final
 from lockflight.api.common import GROUP
 from lockflight.policy.plans.footprint import build_footprint
 from lockflight.policy.terms.plan import Footprint, Plan, Ref
+from lockflight.policy.terms.versions import version_order
 
 Manifest = Mapping[str, Any]
 
@@ -29,6 +30,11 @@ def with_digest_label(definition: Manifest) -> Manifest:
     (digest,) = footprint.objects.values()
     metadata = definition["metadata"]
     return {**definition, "metadata": {**metadata, "labels": {**(metadata.get("labels") or {}), DIGEST_LABEL: digest}}}
+
+
+def goes_back(running: str, version: str) -> bool:
+    """Whether a change is for a rollback, which is the only way to a lower version. ``running`` may be empty."""
+    return bool(running) and version_order(version) < version_order(running)
 
 
 def unrecorded_definitions(running: Sequence[Footprint], plan: Plan) -> tuple[Ref, ...]:

@@ -33,6 +33,7 @@ from lockflight.policy.environments.waves import (
     recorded_deployment,
     without_nothing_to_remove,
 )
+from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import (
     MASKED,
     LimitedChanges,
@@ -52,6 +53,7 @@ from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.gather import gatherer, selftest
 from lockflight.workflow.gather.clusters import problem_with_cluster
+from lockflight.workflow.gather.definitions import live_definitions, running_with_definitions
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
 from lockflight.workflow.gather.snapshot import changes_with_debts, possible_rehearsals
@@ -241,9 +243,11 @@ async def _compare_with_running(
     if isinstance(revisions, PlanProblem):
         return revisions.message
     running = await deps.revision_cache.running(deps.helm, deps.store, plan.namespace, revisions, deps.digest_key)
+    before, after = running_version(revisions), release.spec.version
+    running = await running_with_definitions(deps, running, plan, rollback=goes_back(before, after))
     if isinstance(running, PlanProblem):
         return running.message
-    return compare_with_plan(running, plan, before=running_version(revisions), after=release.spec.version)
+    return compare_with_plan(running, plan, before=before, after=after)
 
 
 def _summary(
@@ -347,17 +351,21 @@ async def _compare_fields(deps: Deps, assessment: Assessment, limit: int) -> Lim
         *(_render(deps, assessment, c, upgrade=c.helm_release in deployed) for c in assessment.plan.components)
     )
     secrets = [*planned.secrets, {"": [text for each in running for text in each.secrets]}]
+    before = [obj for each in running for obj in each.objects]
+    rollback = goes_back(running_version(assessment.revisions), assessment.release.spec.version)
+    planned_objects = [obj for first, _ in rendered for obj in first]
+    before += await live_definitions(deps, namespace, before, planned_objects, rollback=rollback)
 
     def compared() -> LimitedChanges:
         # Helm rendered placeholders instead of secrets. Restore the values to compare them; they are masked afterwards.
-        new = restore_secrets([obj for first, _ in rendered for obj in first], planned.stand_ins)
+        new = restore_secrets(planned_objects, planned.stand_ins)
         again = restore_secrets([obj for _, again in rendered for obj in again], planned.stand_ins)
         # A chart can transform secrets, so of the running objects show only lines that the new objects also contain.
         readable_lines = (
             _manifest_lines(new) | public if any(secrets) and any(each.secrets for each in running) else None
         )
         rows = field_changes(
-            [obj for each in running for obj in each.objects],
+            before,
             new,
             again,
             lambda text: redact(text if readable_lines is None else _mask_unknown_lines(readable_lines, text), secrets),

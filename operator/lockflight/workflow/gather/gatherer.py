@@ -42,6 +42,7 @@ from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.clusters import problem_with_cluster
+from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.gather.ladder import read_access_ladder
 from lockflight.workflow.gather.passages import current_passages, current_targets
 from lockflight.workflow.gather.related_applications import read_neighbors
@@ -384,6 +385,10 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
     if effective.spec.change_control is not None and snapshot.change is not None:
         async with deps.working_on(target):
             running = await deps.revision_cache.running(deps.helm, deps.store, target, revisions, deps.digest_key)
+        if isinstance(plan, Planned):
+            running = await running_with_definitions(
+                deps, running, plan.plan, rollback=_is_rollback(snapshot.promotion)
+            )
         snapshot = replace(snapshot, running_footprints=running)
     snapshot = replace(snapshot, drift=await _compare_with_live(deps, snapshot, release, revisions, fresh=read_again))
     if plan is None:

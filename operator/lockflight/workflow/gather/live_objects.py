@@ -120,6 +120,8 @@ def _ledger(
 
 
 _HELM = "helm.sh/v3"
+_REMOVED_KINDS = ("PodSecurityPolicy",)
+"""No supported Kubernetes has them, so an old record that names them is no drift."""
 
 
 async def compare_target(
@@ -225,7 +227,7 @@ async def _compare_releases(
         for obj in objects:
             ref = ref_of(obj, namespace)
             if ref not in live:
-                fields.append(missing_object(obj, namespace))
+                fields += [] if ref.kind in _REMOVED_KINDS else [missing_object(obj, namespace)]
                 continue
             found = await _compare_object(deps, namespace, base.newest.helm_release, obj, live[ref], ignored)
             fields += (replace(difference, ref=ref) for difference in found)
@@ -249,8 +251,10 @@ async def _compare_object(
         reapplied = await deps.target.reapplied(namespace, as_helm_applies(recorded_object, helm_release, namespace))
         return confirmed_drift(recorded_object, reapplied, live_object, ignored)
     except (RefusedError, ConflictError, GoneError):
-        # The API server no longer accepts the promoted object, so the live one must be different.
-        return differences
+        # The API server no longer accepts the promoted object, so the live one must be different. That does not follow
+        # if its version is no longer served: the same field can have another form in the served one.
+        is_served = recorded_object.get("apiVersion") == live_object.get("apiVersion")
+        return differences if is_served else tuple(each for each in differences if each.manager)
 
 
 async def _promoted_objects(

@@ -10,6 +10,7 @@ from typing import Any, Final
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment_rules import HelmRules
 from lockflight.api.promotion import ComponentStatus, Phase, Promotion, PromotionStatus
 from lockflight.api.release import Release
 from lockflight.policy.approvals.external import authorized_step
@@ -18,7 +19,7 @@ from lockflight.policy.records import applied_entry
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, UnreachableError
-from lockflight.ports.helm import HelmOutcome, HelmResult
+from lockflight.ports.helm import ApplyOptions, HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
@@ -297,6 +298,12 @@ async def _pod_problems(run: Run, workloads: Collection[Ref]) -> tuple[PodProble
         return pod_problems(live.pods, names)
     live_deployments = await run.deps.target.live(run.namespace, deployments, pods=False)
     return rejected_pods(live_deployments.objects.values())
+
+
+def apply_options(effective: EffectiveEnvironment | None) -> ApplyOptions:
+    """What the environment allows when objects are applied."""
+    rules = (effective.spec.helm if effective is not None else None) or HelmRules()
+    return ApplyOptions(ignore_unknown_fields=rules.unknown_fields == "Ignore", no_wait_for=rules.no_wait_for or ())
 
 
 def succeeded(result: HelmResult) -> bool:

@@ -35,6 +35,7 @@ from lockflight.ports.errors import ConflictError, PortError, RefusedError, Unre
 from lockflight.ports.kubernetes import Live
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import live_objects
+from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.helm.run import Failure, PlannedRun
@@ -92,7 +93,7 @@ async def _recorded_manifests(
     if missing:
         msg = f"Helm's record is missing or unreadable: {', '.join(missing)} in {namespace}"
         raise RefusedError(msg)
-    return tuple(obj for recorded in records if recorded for obj in recorded.objects if affects_pods(obj))
+    return tuple(obj for recorded in records if recorded for obj in recorded.applied if affects_pods(obj))
 
 
 async def _read_live(deps: Deps, namespace: str, rendered: Sequence[Mapping[str, Any]]) -> Live:
@@ -401,6 +402,7 @@ async def _configuration_difference(
         running = await deps.revision_cache.running(deps.helm, deps.store, row.namespace, revisions, deps.digest_key)
     except PortError:
         return digests
+    running = await running_with_definitions(deps, running, planned.plan, rollback=True)
     if isinstance(running, PlanProblem):
         return digests
     difference = compare_with_plan(running, planned.plan, before=row.version, after=row.version)

@@ -38,7 +38,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import gatherer, live_objects
 from lockflight.workflow.gather.live_objects import recorded_revisions
 from lockflight.workflow.helm.prepare import reclaim_fields
-from lockflight.workflow.helm.run import lock_cleared_message, succeeded
+from lockflight.workflow.helm.run import apply_options, lock_cleared_message, succeeded
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import helm_job
 from lockflight.workflow.runtime.deps import Deps
@@ -142,7 +142,9 @@ async def _revert_if_allowed(
     problems = await _roll_back_drifted(deps, environment, effective, target, current_drift, revisions, timeout)
     for job in reinstall_jobs:
         await deps.leadership.fence()
-        result = await deps.helm.upgrade(replace(job, timeout=timeout))
+        result = await deps.helm.upgrade(
+            replace(job, timeout=timeout, options=apply_options(effective), keep_definitions=True)
+        )
         problems += [] if succeeded(result) else [f"{job.helm_release}: {redact(result.message, _secret_values(read))}"]
     deps.metrics.count(
         "drift_corrections_total",
@@ -258,7 +260,9 @@ async def _roll_back_drifted(
             )
         await reclaim_fields(deps, target.namespace, name, revisions, effective)
         contents = ledger.contents.get((name, revision), "")
-        result = await deps.helm.rollback(target.namespace, name, revision, timeout, hooks=False, contents=contents)
+        result = await deps.helm.rollback(
+            target.namespace, name, revision, timeout, hooks=False, contents=contents, options=apply_options(effective)
+        )
         if not succeeded(result):
             problems.append(f"{name}: {result.message}")
     return problems

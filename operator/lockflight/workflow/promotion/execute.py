@@ -35,7 +35,15 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.related_applications import verified_alongside
 from lockflight.workflow.helm.prepare import approve_component, limit_secrets, reclaim_fields
-from lockflight.workflow.helm.run import Failure, PlannedRun, Run, report_pod_problems, seal_intent, succeeded
+from lockflight.workflow.helm.run import (
+    Failure,
+    PlannedRun,
+    Run,
+    apply_options,
+    report_pod_problems,
+    seal_intent,
+    succeeded,
+)
 from lockflight.workflow.live.compare import compare_applied
 from lockflight.workflow.plans.rendering import comparable_objects
 from lockflight.workflow.promotion import external
@@ -285,7 +293,7 @@ async def _upgrade_job(run: PlannedRun, component: PlannedComponent) -> HelmJob 
     approved = await limit_secrets(run, component, approved)
     planned, release, promotion = run.planned, run.release, run.promotion
     job = helm_job(planned, component, release, promotion, run.timeout, revision=revision, approved=approved)
-    return replace(job, keep_definitions=promotion.spec.action is Action.ROLLBACK)
+    return replace(job, options=apply_options(run.effective), keep_definitions=promotion.spec.action is Action.ROLLBACK)
 
 
 async def _run_helm(run: PlannedRun, component: PlannedComponent, action: HelmJob | Revision) -> HelmResult:
@@ -309,7 +317,14 @@ async def _run_helm(run: PlannedRun, component: PlannedComponent, action: HelmJo
             else:
                 contents = run.contents_of(name, action.revision)
                 verb = "rollback"
-                result = await helm.rollback(run.namespace, name, action.revision, run.timeout, contents=contents)
+                result = await helm.rollback(
+                    run.namespace,
+                    name,
+                    action.revision,
+                    run.timeout,
+                    contents=contents,
+                    options=apply_options(run.effective),
+                )
     finally:
         run.running.helm_release = None
     return run.timed(verb, result, (clock.now() - started_at).total_seconds())

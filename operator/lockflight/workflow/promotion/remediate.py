@@ -12,7 +12,7 @@ from lockflight.policy.records import rollback_entry
 from lockflight.policy.terms.plan import HelmStatus, Plan, Revision, short_digest
 from lockflight.workflow.audit import trail
 from lockflight.workflow.helm.prepare import reclaim_fields
-from lockflight.workflow.helm.run import Failure, PlannedRun, Run, succeeded
+from lockflight.workflow.helm.run import Failure, PlannedRun, Run, apply_options, succeeded
 from lockflight.workflow.promotion import external
 from lockflight.workflow.promotion.phases import finished_status, progress_conditions
 
@@ -167,7 +167,12 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
         await reclaim_fields(run.deps, run.namespace, row.helm_release, run.revisions, run.effective)
         contents = run.contents_of(row.helm_release, row.previous_revision)
         result = await helm.rollback(
-            run.namespace, row.helm_release, row.previous_revision, run.timeout, contents=contents
+            run.namespace,
+            row.helm_release,
+            row.previous_revision,
+            run.timeout,
+            contents=contents,
+            options=apply_options(run.effective),
         )
     result = run.timed(action, result, (clock.now() - started_at).total_seconds())
     is_done = succeeded(result)
