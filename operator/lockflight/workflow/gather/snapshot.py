@@ -378,7 +378,9 @@ class _ExpectedRights(Rights):
 
 def remember_snapshot(deps: Deps, snapshot: Snapshot) -> None:
     """Keep what was read for a promotion that goes on waiting."""
-    deps.last_seen.record_snapshot(snapshot)
+    # These are taken from the store again. Kept here, their outdated versions would stay in memory.
+    read = replace(snapshot, release=None, changes=(), other_promotions=(), environment_changes=(), releases_by_name={})
+    deps.last_seen.record_snapshot(read)
 
 
 def expected_snapshot(deps: Deps, promotion: Promotion) -> Snapshot | None:

@@ -146,6 +146,8 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
         )
         deps.free_worker()
         async with slot, _sole_writer(deps, promotion, snapshot):
+            # It was kept again if the promotion showed that it is queued.
+            deps.last_seen.take_snapshot(promotion.metadata.uid)
             return await _decide_from_fresh_reads(deps, promotion, may_start=True)
 
 

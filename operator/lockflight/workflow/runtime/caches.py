@@ -1,7 +1,6 @@
 """What this process remembers: plans, renderings, and Helm's revisions."""
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -11,6 +10,9 @@ from weakref import WeakValueDictionary
 from lockflight.api import reasons
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.memory import MIB
+from lockflight.memory.caches import Packed, SizedCache
+from lockflight.memory.large_work import make_room
 from lockflight.policy.plans import footprint
 from lockflight.policy.plans.approved_objects import ApprovedObjects, PackedApproval
 from lockflight.policy.plans.images import PlannedImages
@@ -79,20 +81,22 @@ def helm_job(
     )
 
 
+_MAX_PLAN_BYTES: Final = 64 * MIB
+_MAX_RENDERING_BYTES: Final = 8 * MIB
+_MAX_RECORDED_BYTES: Final = 16 * MIB
+_MAX_FOOTPRINT_BYTES: Final = 32 * MIB
+
+
 class PlanCache:
     """A least-recently-used cache of plans by the digest of their inputs."""
 
     def __init__(self, size: int = 2048) -> None:
-        self._size = size
-        self._plans: OrderedDict[str, Planned] = OrderedDict()
+        self._plans: SizedCache[str, Planned] = SizedCache(_MAX_PLAN_BYTES, max_entries=size)
         self._making: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
 
     def get(self, key: str) -> Planned | None:
         """The plan for exactly these inputs."""
-        planned = self._plans.get(key)
-        if planned is not None:
-            self._plans.move_to_end(key)
-        return planned
+        return self._plans.get(key)
 
     def making(self, key: str) -> asyncio.Lock:
         """Hold it while making a plan: a release, its change, and its promotion often need the same one at once."""
@@ -102,47 +106,36 @@ class PlanCache:
         return lock
 
     def put(self, key: str, planned: Planned) -> None:
-        """Add a plan, and drop the least recently used one if the cache is full."""
+        """Add a plan, and drop the least recently used ones if the cache is full."""
         self._plans[key] = planned
-        self._plans.move_to_end(key)
-        while len(self._plans) > self._size:
-            self._plans.popitem(last=False)
 
 
 _Key = tuple[str, str, int, str, str, str]
-
-_MOST_RECORDED: Final = 1000
-"""How many objects of revisions are kept."""
 
 
 class RenderCache:
     """The components that were rendered last for a plan: a change soon needs them again to show what it changes."""
 
     def __init__(self) -> None:
-        self._rendered: OrderedDict[int, tuple[object, Renderings]] = OrderedDict()
+        self._rendered: SizedCache[int, tuple[object, Packed[Renderings]]] = SizedCache(_MAX_RENDERING_BYTES)
 
     def get(self, values: Mapping[str, Any]) -> Renderings | None:
         """What was rendered with ``values``: this very object, which belongs to one component of one plan."""
         kept = self._rendered.get(id(values))
-        return kept[1] if kept is not None else None
+        return kept[1].unpack() if kept is not None else None
 
     def put(self, values: Mapping[str, Any], rendered: Renderings) -> None:
-        """Add a result, and drop the oldest ones if there are too many objects."""
+        """Add a result, and drop the oldest ones if the cache is full."""
         # The values are kept as well, so that no other object gets the same identity.
-        self._rendered[id(values)] = values, rendered
-        size = sum(len(kept.install[0]) + 1 for _, kept in self._rendered.values())
-        while size > _MOST_RECORDED:
-            _, (_, oldest) = self._rendered.popitem(last=False)
-            size -= len(oldest.install[0]) + 1
+        self._rendered[id(values)] = values, Packed(rendered)
 
 
 class RevisionCache:
     """Helm revisions in comparable form. A revision never changes, so each is read only once."""
 
     def __init__(self, size: int = 2048) -> None:
-        self._size = size
-        self._parts: OrderedDict[_Key, Footprint] = OrderedDict()
-        self._recorded: OrderedDict[_Key, Recorded] = OrderedDict()
+        self._parts: SizedCache[_Key, Footprint] = SizedCache(_MAX_FOOTPRINT_BYTES, max_entries=size)
+        self._recorded: SizedCache[_Key, Packed[Recorded]] = SizedCache(_MAX_RECORDED_BYTES, size=len)
 
     async def running(
         self, helm: Helm, store: Store, namespace: str, revisions: Sequence[Revision], digest_key: bytes
@@ -170,15 +163,13 @@ class RevisionCache:
     async def recorded(self, helm: Helm, namespace: str, revision: Revision) -> Recorded | None:
         """The chart, values, and objects of a revision; only the last few are cached. Raises PortError."""
         key = _key(namespace, revision)
-        contents = self._recorded.pop(key, None)
-        if contents is None:
-            contents = await helm.recorded(namespace, revision.helm_release, revision.revision)
+        packed = self._recorded.get(key)
+        if packed is not None:
+            await make_room(packed.unpacked_bytes)
+            return packed.unpack()
+        contents = await helm.recorded(namespace, revision.helm_release, revision.revision)
         if contents is not None:
-            self._recorded[key] = contents
-            size = sum(len(each.objects) + 1 for each in self._recorded.values())
-            while size > _MOST_RECORDED and len(self._recorded) > 1:
-                _, oldest = self._recorded.popitem(last=False)
-                size -= len(oldest.objects) + 1
+            self._recorded[key] = Packed(contents)
         return contents
 
     async def _part(
@@ -187,7 +178,6 @@ class RevisionCache:
         key = _key(namespace, revision)
         cached = self._parts.get(key)
         if cached is not None:
-            self._parts.move_to_end(key)
             return cached
         recorded = await self.recorded(helm, namespace, revision)
         if recorded is None:
@@ -204,8 +194,6 @@ class RevisionCache:
             target=namespace,
         )
         self._parts[key] = part
-        while len(self._parts) > self._size:
-            self._parts.popitem(last=False)
         return part
 
 
