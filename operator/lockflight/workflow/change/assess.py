@@ -242,7 +242,8 @@ async def _compare_with_running(
 ) -> PlanDifference | str:
     if isinstance(revisions, PlanProblem):
         return revisions.message
-    running = await deps.revision_cache.running(deps.helm, deps.store, plan.namespace, revisions, deps.digest_key)
+    async with deps.working_on(plan.namespace):
+        running = await deps.revision_cache.running(deps.helm, deps.store, plan.namespace, revisions, deps.digest_key)
     before, after = running_version(revisions), release.spec.version
     running = await running_with_definitions(deps, running, plan, rollback=goes_back(before, after))
     if isinstance(running, PlanProblem):
@@ -343,6 +344,11 @@ async def _compare_clusters(deps: Deps, assessment: Assessment, limit: int) -> L
 
 
 async def _compare_fields(deps: Deps, assessment: Assessment, limit: int) -> LimitedChanges:
+    async with deps.working_on(assessment.plan.namespace):
+        return await _changed_fields(deps, assessment, limit)
+
+
+async def _changed_fields(deps: Deps, assessment: Assessment, limit: int) -> LimitedChanges:
     planned, namespace = assessment.planned, assessment.plan.namespace
     deployed = {r.helm_release: r for r in sorted(assessment.revisions, key=lambda r: r.revision) if _is_deployed(r)}
     public = frozenset(chain(_public_values(planned), _values_of_releases(deps, assessment.release)))

@@ -148,9 +148,10 @@ async def compare_target(
     missing += [_unknown_revision(revision) for revision in base.foreign]
     missing += [_older_revision(revision, promoted) for revision, promoted in base.older]
     try:
-        comparisons = await _compare_releases(
-            deps, namespace, base.releases, IgnoredFields(drift_ignored_fields(effective.spec)), live or {}
-        )
+        async with deps.working_on(namespace):
+            comparisons = await _compare_releases(
+                deps, namespace, base.releases, IgnoredFields(drift_ignored_fields(effective.spec)), live or {}
+            )
     except _UnreadableError as problem:
         return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, str(problem))
     except PortError as problem:
