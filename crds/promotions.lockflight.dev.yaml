@@ -284,6 +284,14 @@ spec:
                       description: Verified revision for a rollback. 0 if there is none.
                       format: int64
                       type: integer
+                    replaced:
+                      description: Objects that this promotion replaces, recorded before it deletes them.
+                      items:
+                        maxLength: 320
+                        pattern: ^[A-Z][A-Za-z0-9]*/[^/\s]+$
+                        type: string
+                      maxItems: 32
+                      type: array
                     revision:
                       description: Helm revision created by this promotion. 0 if there is none yet.
                       format: int64
@@ -856,6 +864,14 @@ spec:
                             description: Verified revision for a rollback. 0 if there is none.
                             format: int64
                             type: integer
+                          replaced:
+                            description: Objects that this promotion replaces, recorded before it deletes them.
+                            items:
+                              maxLength: 320
+                              pattern: ^[A-Z][A-Za-z0-9]*/[^/\s]+$
+                              type: string
+                            maxItems: 32
+                            type: array
                           revision:
                             description: Helm revision created by this promotion. 0 if there is none yet.
                             format: int64

@@ -26,6 +26,7 @@ from lockflight.api.common import (
     rules,
 )
 from lockflight.api.release import Neighbors
+from lockflight.api.replacing import MAX_REPLACED, KindAndName
 
 
 class Action(StrEnum):
@@ -226,6 +227,9 @@ class ComponentStatus(Schema):
     )
     contents: Digest | None = Field(
         None, description="Digest of the revision in Helm's storage. A rollback only uses a revision with this digest."
+    )
+    replaced: Annotated[tuple[KindAndName, ...], Field(max_length=MAX_REPLACED)] = Field(
+        (), description="Objects that this promotion replaces, recorded before it deletes them."
     )
     state: Annotated[str, Field(max_length=32)] = Field(description="State in Helm's storage.")
     message: Annotated[str, Field(max_length=2048)] = Field("", description="Error message of Helm.")

@@ -14,6 +14,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.replacing import ImmutableChange
 from lockflight.api.standardchange import StandardChange, StandardUse
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import Ladder
@@ -225,6 +226,8 @@ class Snapshot:
     """Access of people and programs to the target and to upstream targets; None if not read."""
     data_labels: Mapping[Ref, str] | PlanProblem | None = None
     """Data class labels of the objects in ``plan.data``; None if not read."""
+    immutable: tuple[ImmutableChange, ...] = ()
+    """Before the deployment: the objects of the plan that cannot be updated."""
     running_releases: tuple[Release, ...] = ()
     """In tier Production: the releases of this application that are deployed in the target."""
     waves: tuple[WaveStatus, ...] = ()

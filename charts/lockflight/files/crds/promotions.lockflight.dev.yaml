@@ -302,6 +302,15 @@ spec:
                         none.
                       format: int64
                       type: integer
+                    replaced:
+                      description: Objects that this promotion replaces, recorded
+                        before it deletes them.
+                      items:
+                        maxLength: 320
+                        pattern: ^[A-Z][A-Za-z0-9]*/[^/\s]+$
+                        type: string
+                      maxItems: 32
+                      type: array
                     revision:
                       description: Helm revision created by this promotion. 0 if there
                         is none yet.
@@ -896,6 +905,15 @@ spec:
                               is none.
                             format: int64
                             type: integer
+                          replaced:
+                            description: Objects that this promotion replaces, recorded
+                              before it deletes them.
+                            items:
+                              maxLength: 320
+                              pattern: ^[A-Z][A-Za-z0-9]*/[^/\s]+$
+                              type: string
+                            maxItems: 32
+                            type: array
                           revision:
                             description: Helm revision created by this promotion.
                               0 if there is none yet.

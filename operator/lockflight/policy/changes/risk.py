@@ -12,6 +12,7 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest,
 from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseSpec
+from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.plans.difference import (
     PlanDifference,
     VersionStep,
@@ -61,6 +62,8 @@ class Facts:
     """How many of the application's last promotions here have ended, of which ``failed`` failed."""
     rehearsed: tuple[str, ...] = ()
     """Lower environments in which this release has been rolled back."""
+    immutable: tuple[ImmutableChange, ...] = ()
+    """Objects that cannot be updated."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,6 +142,8 @@ def rollback_rehearsals(
 
 
 def _target_factors(facts: Facts) -> Iterator[tuple[int, str]]:
+    if facts.immutable:
+        yield MEDIUM_FROM, f"immutable fields change: {join_names(map(str, facts.immutable), 5)}"
     if facts.tier is Tier.PRODUCTION:
         yield 1, "tier Production"
     if facts.failed:
@@ -219,6 +224,7 @@ def target_risk(inputs: GateInput) -> Risk:
             failed=failed,
             ended=ended,
             rehearsed=inputs.snapshot.rollback_tested_in,
+            immutable=inputs.snapshot.immutable,
         )
     )
 

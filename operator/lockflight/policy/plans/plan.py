@@ -94,6 +94,7 @@ def build_plan(
     secrets_key: bytes,
     steps: Sequence[PlannedStep] = (),
     requires: Sequence[tuple[str, str]] = (),
+    replaceable: Sequence[str] = (),
 ) -> Plan:
     """The plan of a target. ``rules`` are those that approvals rely on: changing them invalidates the approvals."""
     digest = canonical_digest(
@@ -116,6 +117,7 @@ def build_plan(
             ],
             **({"steps": [_step(step) for step in steps]} if steps else {}),
             **({"requires": [list(row) for row in requires]} if requires else {}),
+            **({"replace": sorted(replaceable)} if replaceable else {}),
         }
     )
     keyed = ""

@@ -3,13 +3,14 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.replacing import ImmutableChange
 from lockflight.memory import MIB
 from lockflight.memory.caches import Packed, SizedCache
 from lockflight.memory.large_work import make_room
@@ -34,6 +35,16 @@ from lockflight.workflow.runtime.store import Store
 
 
 @dataclass(frozen=True, slots=True)
+class ImmutableCheck:
+    """The objects of a planned component that cannot be updated while these revisions are in place."""
+
+    revisions: tuple[Revision, ...]
+    changes: tuple[ImmutableChange, ...]
+    until: datetime | None
+    """None if no dry run was needed, so that the result does not depend on live objects."""
+
+
+@dataclass(frozen=True, slots=True)
 class Planned:
     """A plan with everything that is needed to execute it: values and chart by component."""
 
@@ -49,6 +60,8 @@ class Planned:
     rendered_with: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """By component: the values with placeholders."""
     images: PlannedImages = field(default_factory=PlannedImages)
+    immutable_checks: dict[str, ImmutableCheck] = field(default_factory=dict, compare=False)
+    """By component: the last check, kept for as long as the plan."""
 
 
 def helm_job(
