@@ -99,6 +99,9 @@ class LiveObjects:
         """The objects that exist. They have another API version if the API server no longer serves theirs."""
         as_deployer = deployer_user(namespace)
         api_version, kind, place = refs[0].api_version, refs[0].kind, refs[0].namespace or namespace
+        if kind == "CustomResourceDefinition" and len(refs) >= _FEW and not only_metadata:
+            # A list would contain those of all add-ons in the cluster, which can take hundreds of MiB.
+            return {ref: obj for ref in refs for obj in (await self._read_kind(namespace, [ref])).values()}
         one_type, list_type = (METADATA, METADATA_LIST) if only_metadata else (_WHOLE, _WHOLE)
 
         async def send(resource: ApiResource) -> Mapping[Ref, Mapping[str, Any]]:
