@@ -114,9 +114,9 @@ spec:
                     pattern: ^https?://[^@\s]+$
                     type: string
                   version:
-                    description: Version of the chart.
-                    maxLength: 63
-                    pattern: ^(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$
+                    description: Version of the chart, in any form that Helm accepts, such as 1.4.0, v1.4.0, 1.4, or 2026.03.05.
+                    maxLength: 256
+                    pattern: ^v?([0-9]+)(\.[0-9]+)?(\.[0-9]+)?(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$
                     type: string
                 required:
                 - version
@@ -156,9 +156,10 @@ spec:
                           pattern: ^https?://[^@\s]+$
                           type: string
                         version:
-                          description: Version of the chart.
-                          maxLength: 63
-                          pattern: ^(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$
+                          description: Version of the chart, in any form that Helm accepts, such as 1.4.0, v1.4.0, 1.4,
+                            or 2026.03.05.
+                          maxLength: 256
+                          pattern: ^v?([0-9]+)(\.[0-9]+)?(\.[0-9]+)?(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$
                           type: string
                       required:
                       - version

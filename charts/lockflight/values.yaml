@@ -29,7 +29,8 @@ settings:
   # For companies that allow only their own registry: where the images of other registries are, such as
   # {docker.io: registry.example/docker-hub}. Pods get their images from there. See docs/images.md.
   imageMirrors: {}
-  chartMaxBytes: 1048576
+  # A chart's archive with its subcharts. Without them, Helm cannot store more than 1 MiB.
+  chartMaxBytes: 10485760
   valuesMaxBytes: 262144
   # Revisions that Helm keeps per release.
   historyMax: 10

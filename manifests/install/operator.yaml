@@ -1090,7 +1090,7 @@ spec:
         - name: LOCKFLIGHT_IMAGE_MIRRORS
           value: '{}'
         - name: LOCKFLIGHT_CHART_MAX_BYTES
-          value: '1048576'
+          value: '10485760'
         - name: LOCKFLIGHT_VALUES_MAX_BYTES
           value: '262144'
         - name: LOCKFLIGHT_HISTORY_MAX

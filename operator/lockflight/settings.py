@@ -59,7 +59,7 @@ class Settings(BaseSettings):
     """Where the images of other registries are, as JSON: ``{"docker.io": "registry.example/docker-hub"}``. The operator
     takes digests from there, and pods get their images from there."""
 
-    chart_max_bytes: Annotated[int, Field(ge=1_024)] = 1_048_576
+    chart_max_bytes: Annotated[int, Field(ge=1_024)] = 10_485_760
     """Maximum size of a chart archive in bytes. Helm stores chart and values in one Secret, limited by etcd to about 1
     MiB."""
 

@@ -190,13 +190,20 @@ def _put(url: str, data: bytes, kind: str) -> None:
         pass
 
 
-def test_a_number_that_json_cannot_represent_is_refused(stack: Stack) -> None:
+def test_any_text_and_the_largest_numbers_are_deployed(stack: Stack) -> None:
+    text = "🔥 a \x85 b \u2028 c \x7f\x9f\ufffe"
+    template = """apiVersion: v1
+kind: ConfigMap
+metadata: {name: texts}
+data: {title: {{ quote .Values.title }}, limit: {{ quote .Values.limit }}}
+"""
     stack.install(ONE)
-    release = stack.release("1.0.0", values={"replicas": 2**53 + 1})
+    stack.chart("1.0.0", edit=_template(template))
+    release = stack.release("1.0.0", values={"title": text, "limit": 2**63 - 1})
 
-    message = stack.wait_for_condition("lfrel", release, "Ready", "ValuesNotCanonical")
-    assert "spec.components[app].values" in message
-    assert str(2**53 + 1) in message
+    stack.wait_for_phase(f"{release}-integration", "Succeeded")
+    deployed = stack.get("configmap", "texts", namespace=f"{stack.name}-integration")
+    assert deployed["data"] == {"title": text, "limit": "9.223372036854776e+18"}
 
 
 def test_values_that_violate_the_charts_schema_are_reported(stack: Stack) -> None:

@@ -78,3 +78,27 @@ async def test_obstacles_are_computed_again_only_after_changes(fake: FakeWorld) 
     await fake.edit("Environment", "production", entry={"branches": ["main"]})
     await fake.settle()
     assert (await obstacles(fake, release))["Source"][0] == ("production",)
+
+
+async def test_a_chart_that_renders_nowhere_is_unusable_until_it_does(fake: FakeWorld) -> None:
+    fake.helm.render_error = "ingress.host is required"
+    release = await fake.release("1.0.0")
+    await fake.settle()
+    said = await condition(fake, release)
+    assert said["reason"] == "ChartUnusable"
+    assert said["message"].startswith("integration, production: ")
+    assert "ingress.host is required" in said["message"]
+
+    fake.helm.render_error = None
+    await fake.restart()
+    assert (await condition(fake, release))["reason"] == "NoObstacles"
+
+
+async def test_the_problems_of_all_components_are_reported_at_once(fake: FakeWorld) -> None:
+    large = {"file": "x" * 300_000}
+    release = await fake.release("1.0.0", values={"api": large, "worker": large})
+    await fake.settle()
+    ready = next(found for found in (await fake.status("Release", release))["conditions"] if found["type"] == "Ready")
+    assert ready["reason"] == "ValuesTooLarge"
+    assert "spec.components[api].values" in ready["message"]
+    assert "spec.components[worker].values" in ready["message"]

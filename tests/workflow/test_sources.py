@@ -24,13 +24,13 @@ def test_keys_become_text_as_they_do_for_helm() -> None:
     [
         (f"a: [{SECRET}", "ValuesUnreadable", "is not YAML"),
         (f"- {SECRET}", "ValuesUnreadable", "is not a YAML mapping"),
-        ("", "ValuesUnreadable", "is not a YAML mapping"),
+        (f"a: 1\n---\n{SECRET}", "ValuesUnreadable", "is not a YAML mapping"),
         ("pin: 98765432109876543210", "ValuesNotCanonical", "put it in quotes"),
         ("a: .nan", "ValuesUnreadable", "is not YAML, line 1"),
         (f"a: {'x' * LIMIT}", "ValuesTooLarge", f"at most {LIMIT} are allowed"),
         ("a: &a [*a]", "ValuesUnreadable", "is not YAML, line 1"),
         ("a: " + "[" * 70 + "]" * 70, "ValuesTooLarge", "nested deeper than 64"),
-        (f"a: !!python/object:{SECRET} x", "ValuesUnreadable", "is not YAML"),
+        (f"a: !!int {SECRET}", "ValuesUnreadable", "is not YAML"),
         (b"a: \xff\xfe", "ValuesUnreadable", "is not YAML"),
     ],
 )

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:fa39110979aab3b1538cb1adcebb5970f45e57f58adfb4ee32dc41b57e93ca49 '
+      'sha256:3166fc681b4d7fdae350246eb377d0ab3164c23f24c751e7221208cd168e6f5e '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -21,6 +21,7 @@ resources:
 - impersonation.yaml
 - in-use.yaml
 - namespaces.yaml
+- null-values.yaml
 - people-changerequests-approvals.yaml
 - people-changerequests-review.yaml
 - people-changerequests-submissions.yaml

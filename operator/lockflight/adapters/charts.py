@@ -1,40 +1,25 @@
 """Implements the Charts port: ``helm pull`` with a cache by digest."""
 
 import asyncio
-import gzip
 import hashlib
-import io
 import json
 import os
 import re
-import tarfile
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass
+from http import HTTPStatus
 from pathlib import Path
-from typing import IO, Any, Final
 from urllib.parse import urlsplit
 
+from lockflight.adapters.chart_archive import MIB, UNREADABLE, read_contents, schema_errors
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.process import Finished, program, run
 from lockflight.api import reasons
 from lockflight.api.release import Chart
-from lockflight.api.schema import TOO_DEEP, read_json
-from lockflight.policy.plans.yaml import read_document
-from lockflight.ports.charts import CacheError, ChartError, PulledChart
-
-# Finds references to external documents in the schemas of a chart, which Helm would download.
-
-
-_SCHEMA: Final = "values.schema.json"
-_LARGEST_CHART: Final = 100 * 1_048_576
-"""Maximum size of an unpacked chart in Helm."""
-_MOST_SUBCHARTS: Final = 8
-"""Maximum nesting of archives."""
-_REFERENCES: Final = frozenset({"$ref", "$dynamicRef", "$recursiveRef"})
-_DIALECTS: Final = ("http://json-schema.org/draft-", "https://json-schema.org/draft")
-"""Schemas that are part of Helm."""
+from lockflight.policy.terms.versions import is_same_chart_version
+from lockflight.ports.charts import CacheError, ChartError, PulledChart, combine_errors
 
 
 def check_schemas(archive: bytes, chart_name: str) -> None:
@@ -42,70 +27,12 @@ def check_schemas(archive: bytes, chart_name: str) -> None:
 
     Raises tarfile.TarError, OSError and EOFError if the archive cannot be read.
     """
-    for name, content in _schemas(archive, chart_name, _MOST_SUBCHARTS):
-        try:
-            schema = read_json(content)
-        except ValueError:
-            raise ChartError(reasons.CHART_UNREADABLE, f"{chart_name}: {name} is not JSON", final=True) from None
-        if isinstance(schema, dict) and schema.get(TOO_DEEP):
-            raise ChartError(reasons.CHART_UNREADABLE, f"{chart_name}: {name} is nested too deep", final=True)
-        outside = next(_external_references(schema), None)
-        if outside is not None:
-            msg = (
-                f"{chart_name}: {name} refers to {outside[:200]}, but nothing is downloaded during rendering: "
-                "include it in the schema"
-            )
-            raise ChartError(reasons.SCHEMA_REFERENCE, msg, final=True)
-
-
-def _schemas(archive: bytes, chart_name: str, levels: int) -> Iterator[tuple[str, bytes]]:
-    """All schemas in an archive and in the archives inside it."""
-    remaining_bytes = _LARGEST_CHART
-    with gzip.GzipFile(fileobj=io.BytesIO(archive)) as tar, tarfile.open(fileobj=tar, mode="r|") as members:
-        for member in members:
-            remaining_bytes -= member.size
-            if remaining_bytes < 0:
-                msg = f"{chart_name} is larger than {_LARGEST_CHART // 1_048_576} MiB when unpacked: remove large files"
-                raise ChartError(reasons.CHART_TOO_LARGE, msg, final=True)
-            name = member.name.replace("\\", "/")
-            file = members.extractfile(member) if name.endswith((_SCHEMA, ".tgz")) else None
-            if file is None:
-                continue
-            if name.endswith(_SCHEMA):
-                yield name, file.read()
-            elif levels:
-                yield from (
-                    (f"{name}/{inner}", schema) for inner, schema in _schemas(file.read(), chart_name, levels - 1)
-                )
-            else:
-                raise ChartError(reasons.CHART_UNREADABLE, f"{chart_name} has too many levels of subcharts", final=True)
-
-
-def _external_references(schema: Any) -> Iterator[str]:
-    """References that do not start with #."""
-    if isinstance(schema, list):
-        for member in schema:
-            yield from _external_references(member)
-    if not isinstance(schema, dict):
-        return
-    for key, member in schema.items():
-        if not isinstance(member, str):
-            yield from _external_references(member)
-        elif _is_external_reference(key, member):
-            yield member
-
-
-def _is_external_reference(key: str, value: str) -> bool:
-    """Whether Helm would have to download ``value``."""
-    if key == "$schema":
-        return not value.startswith(_DIALECTS)
-    return key in _REFERENCES and not value.startswith("#")
+    errors = schema_errors(archive, chart_name)
+    if errors:
+        raise combine_errors(errors)
 
 
 # Chart archives on disk, each with a note that describes it. Archives are verified at every use.
-
-
-_LARGEST_CHART_YAML = 65_536
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,20 +56,34 @@ def sha256(data: bytes) -> str:
 
 
 def describe(data: bytes, chart_name: str) -> ChartNote:
-    """Name and version from Chart.yaml in an archive. Raises ChartError, also if its schemas refer to external
-    documents."""
-    try:
+    """Name and version from Chart.yaml in an archive. Raises ChartError with all reasons why it cannot be used."""
+    note, errors = _inspect(data, chart_name)
+    if note is None or errors:
+        raise combine_errors(errors)
+    return note
+
+
+def _inspect(data: bytes, chart_name: str) -> tuple[ChartNote | None, list[ChartError]]:
+    """The note, if the chart has a name and a version, and everything that is wrong with it."""
+    note: ChartNote | None = None
+    errors: list[ChartError] = []
+    with _collecting(errors, chart_name):
+        contents = read_contents(data, chart_name)
+        note = ChartNote(archive=sha256(data), name=contents.name, version=contents.version, checked=_CHECKED)
+        errors += contents.errors
+    with _collecting(errors, chart_name):
         check_schemas(data, chart_name)
-        # Decompressed with gzip, because tarfile cannot handle the gzip header that Helm writes.
-        with gzip.GzipFile(fileobj=io.BytesIO(data)) as tar, tarfile.open(fileobj=tar, mode="r|") as archive:
-            for member in archive:
-                if member.isfile() and member.name.count("/") == 1 and member.name.endswith("/Chart.yaml"):
-                    return _note(data, archive.extractfile(member))
-    except (tarfile.TarError, OSError, EOFError, KeyError, TypeError, ValueError) as problem:
-        raise ChartError(
-            reasons.CHART_UNREADABLE, f"{chart_name} is not a chart archive: {problem}", final=True
-        ) from problem
-    raise ChartError(reasons.CHART_UNREADABLE, f"{chart_name} is not a chart archive: it has no Chart.yaml", final=True)
+    return note, errors
+
+
+@contextmanager
+def _collecting(errors: list[ChartError], chart_name: str) -> Iterator[None]:
+    try:
+        yield
+    except ChartError as error:
+        errors.append(error)
+    except UNREADABLE as error:
+        errors.append(ChartError(reasons.CHART_UNREADABLE, f"{chart_name} is not a chart archive: {error}", final=True))
 
 
 def store(path: Path, data: bytes, note: ChartNote) -> None:
@@ -167,13 +108,6 @@ def load(path: Path) -> tuple[bytes, ChartNote]:
     return data, note
 
 
-def _note(data: bytes, file: IO[bytes] | None) -> ChartNote:
-    metadata: Any = read_document(file.read(_LARGEST_CHART_YAML)) if file else None
-    return ChartNote(
-        archive=sha256(data), name=str(metadata["name"]), version=str(metadata["version"]), checked=_CHECKED
-    )
-
-
 def _replace(path: Path, data: bytes) -> None:
     handle, name = tempfile.mkstemp(dir=path.parent, prefix=".new-")
     try:
@@ -190,10 +124,12 @@ _AT_ONCE = 8
 # Limits the slots used by a registry that does not answer.
 _AT_ONCE_PER_HOST = 2
 _DIGEST = re.compile(r"^Digest: (sha256:[0-9a-f]{64})\s*$", re.MULTILINE)
-_MISSING = re.compile(
-    r"not found|404|name unknown|manifest unknown|no chart version found|failed to fetch.*404", re.IGNORECASE
-)
-_REFUSED = re.compile(r"(status code|:) (401|403)\b|unauthorized|access denied|denied:", re.IGNORECASE)
+_STATUS = re.compile(r"(?:status code:?|failed to fetch \S+ :|status:) ([1-5][0-9][0-9])\b", re.IGNORECASE)
+_ADDRESS = re.compile(r'"[^"]*"|\S*/\S*')
+"""URLs and names in Helm's messages. A digest can contain 404, and a chart can be named mismatch."""
+_MISSING = re.compile(r"not found|name unknown|manifest unknown|no chart (version|name) found", re.IGNORECASE)
+_REFUSED = re.compile(r": (401|403)\b|unauthorized|access denied|denied:|credential not found", re.IGNORECASE)
+_TRY_AGAIN = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 _NO_CHART = re.compile(r"mediatype|descriptors", re.IGNORECASE)
 _NO_ROOM = re.compile(
     r"no space left on device|disk quota exceeded|file too large|read-only file system", re.IGNORECASE
@@ -201,7 +137,8 @@ _NO_ROOM = re.compile(
 # A transfer that was cut off, or an error page of a proxy.
 _INCOMPLETE = re.compile(r"mismatch (response )?content-(length|type)|unexpected EOF|connection reset", re.IGNORECASE)
 _DIFFERS = re.compile(r"mismatch|invalid digest", re.IGNORECASE)
-_MIB = 1_048_576
+_INSPECTED_UP_TO = 32 * MIB
+"""Archives over the size limit are searched for further problems, up to this size."""
 
 
 @contextmanager
@@ -226,7 +163,7 @@ class ChartCache:
         environment: HelmEnvironment,
         folder: Path,
         *,
-        max_bytes: int = _MIB,
+        max_bytes: int = 10 * MIB,
         plain_http: Collection[str] = (),
     ) -> None:
         """``plain_http``: the registries (host:port) that are contacted without TLS."""
@@ -279,15 +216,19 @@ class ChartCache:
                 if result.code != 0:
                     raise await self._failure(chart, digest, result)
                 data = await asyncio.to_thread(_archive, Path(folder), chart, self._max_bytes)
-        note = await asyncio.to_thread(describe, data, _chart_name(chart))
+        note, errors = await asyncio.to_thread(_inspect, data, _chart_name(chart))
+        if len(data) > self._max_bytes:
+            errors.insert(0, _too_large(len(data), self._max_bytes))
+        if note is None:
+            raise combine_errors(errors)
         pulled_digest = _pulled_digest(chart, result, note)
-        self._check_identity(note, chart, pulled_digest)
+        with _collecting(errors, _chart_name(chart)):
+            self._check_identity(note, chart, pulled_digest)
         if digest is not None and pulled_digest != digest:
-            raise ChartError(
-                reasons.DIGEST_MISMATCH,
-                f"{_chart_name(chart)} has digest {pulled_digest}, but the release pins {digest}",
-                final=True,
-            )
+            msg = f"{_chart_name(chart)} has digest {pulled_digest}, but the release pins {digest}"
+            errors.append(ChartError(reasons.DIGEST_MISMATCH, msg, final=True))
+        if errors:
+            raise combine_errors(errors)
         with disk(self._folder):
             await asyncio.to_thread(self._store, chart, pulled_digest, data, note)
         return pulled_digest
@@ -321,7 +262,9 @@ class ChartCache:
         return await run(argv, env=self._environment.offline(), cwd=folder, seconds=_PULL_SECONDS, grace=2.0)
 
     async def _failure(self, chart: Chart, digest: str | None, result: Finished) -> ChartError:
-        error = " ".join(result.err.rpartition("Error: ")[2].split())[:500]
+        whole = " ".join(result.err.rpartition("Error: ")[2].split())
+        error, words = whole[:500], _ADDRESS.sub("", whole)
+        status = int(match[1]) if (match := _STATUS.search(whole)) else None
         host = _registry_host(chart)
         if result.timed_out:
             return ChartError(
@@ -330,21 +273,26 @@ class ChartCache:
         no_room = _NO_ROOM.search(error)
         if no_room is not None:
             return CacheError(_disk_error(self._environment.scratch, no_room[0].lower()))
+        if status is not None and (status >= HTTPStatus.INTERNAL_SERVER_ERROR or status in _TRY_AGAIN):
+            return ChartError(reasons.REGISTRY_UNREACHABLE, f"{host}: {error}", final=False)
         if _INCOMPLETE.search(error):
             msg = f"{host} sent only a part of {_chart_name(chart)}: it is pulled again ({error})"
             return ChartError(reasons.REGISTRY_UNREACHABLE, msg, final=False)
-        if _DIFFERS.search(error):
+        if _DIFFERS.search(words):
             return ChartError(reasons.DIGEST_MISMATCH, f"{_chart_name(chart)}: {error}", final=True)
-        if _NO_CHART.search(error):
+        if _NO_CHART.search(words):
             return ChartError(reasons.CHART_UNREADABLE, f"{_chart_name(chart)} is not a chart: {error}", final=True)
-        if _REFUSED.search(error):
+        if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN) or _REFUSED.search(words):
             msg = (
                 f"{host} refuses access to {_chart_name(chart)}: configure registryCredentials in the operator's chart "
                 f"({error})"
             )
             return ChartError(reasons.REGISTRY_REFUSED, msg, final=False)
-        if not _MISSING.search(error):
+        if status != HTTPStatus.NOT_FOUND and not _MISSING.search(words):
             return ChartError(reasons.REGISTRY_UNREACHABLE, f"{host}: {error}", final=False)
+        return await self._not_found(chart, digest, error)
+
+    async def _not_found(self, chart: Chart, digest: str | None, error: str) -> ChartError:
         if chart.oci and digest is not None:
             served = await self._current_digest_hint(chart)
             if served is not None:
@@ -363,7 +311,7 @@ class ChartCache:
     def _check_identity(self, note: ChartNote, chart: Chart, digest: str) -> None:
         """Checks that name and version in the chart are those in the Release."""
         name = chart.name or (chart.oci or "").rpartition("/")[2]
-        if (note.name, note.version) != (name, chart.version):
+        if note.name != name or not is_same_chart_version(note.version, chart.version):
             msg = f"{digest} is chart {note.name} {note.version}, but the release requires {name} {chart.version}"
             raise ChartError(reasons.DIGEST_MISMATCH, msg, final=True)
 
@@ -395,8 +343,8 @@ def _archive(folder: Path, chart: Chart, allowed: int) -> bytes:
             reasons.CHART_UNREADABLE, f"{_chart_name(chart)}: helm pull did not produce an archive", final=True
         )
     size = archives[0].stat().st_size
-    if size > allowed:
-        raise ChartError(reasons.CHART_TOO_LARGE, _too_large(size, allowed), final=True)
+    if size > max(allowed, _INSPECTED_UP_TO):
+        raise _too_large(size, allowed)
     return archives[0].read_bytes()
 
 
@@ -420,8 +368,9 @@ def _chart_name(chart: Chart) -> str:
     return f"chart {location} {chart.version}"
 
 
-def _too_large(size: int, allowed: int) -> str:
-    return (
-        f"chart has {size / _MIB:.1f} MiB, but the limit is {allowed / _MIB:.1f} MiB because Helm stores it in a "
-        "Secret of at most 1 MiB: remove large files"
+def _too_large(size: int, allowed: int) -> ChartError:
+    msg = (
+        f"the chart's archive has {size / MIB:.1f} MiB, but the limit is {allowed / MIB:.1f} MiB: remove large files, "
+        "or raise settings.chartMaxBytes in the operator's chart"
     )
+    return ChartError(reasons.CHART_TOO_LARGE, msg, final=True)

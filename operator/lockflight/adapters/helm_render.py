@@ -2,7 +2,6 @@
 
 import asyncio
 import gzip
-import json
 import re
 import shutil
 import tarfile
@@ -24,6 +23,7 @@ from lockflight.adapters.helm_messages import (
 from lockflight.adapters.helm_program import HEADROOM, Capabilities, ran_out_of_memory, split
 from lockflight.api import reasons
 from lockflight.policy.plans.cluster_scoped import defined_apis
+from lockflight.policy.plans.values_file import write_values_file
 from lockflight.ports.charts import ChartError, PulledChart
 from lockflight.ports.helm import HelmJob, Rendered, RenderError
 from lockflight.work_queue import FairSlots
@@ -125,7 +125,7 @@ async def working_folder(scratch: Path, chart: PulledChart, values: Mapping[str,
             (directory / "chart.tgz").write_bytes(data)
             file = directory / "values.json"
             file.touch(mode=0o600)
-            file.write_text(json.dumps(values))
+            file.write_bytes(write_values_file(values))
         yield directory
 
 

@@ -9,7 +9,18 @@ from typing import Any
 
 import yaml
 
-from lockflight.admission import accounts, audit, authors, break_glass, credentials, deployer, guard, people, protection
+from lockflight.admission import (
+    accounts,
+    audit,
+    authors,
+    break_glass,
+    credentials,
+    deployer,
+    guard,
+    null_values,
+    people,
+    protection,
+)
 from lockflight.admission.manifest import OPERATOR, PREFIX, Check, Match, literal, mutating, validating
 from lockflight.admission.writers import DEFAULT, PLATFORMS, Guard, resolve
 from lockflight.api.common import STATIC_DIGEST_ANNOTATION, STATIC_POLICY, STATIC_SUFFIX
@@ -57,6 +68,7 @@ def _parts(guarding: Guard = DEFAULT) -> Iterator[tuple[str, list[dict[str, Any]
         credentials.controller_account_policies,
         deployer.probe_policies,
         protection.values_from_policies,
+        null_values.policies,
     ):
         yield from source()
     yield from guard.policies(guarding)

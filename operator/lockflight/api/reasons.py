@@ -267,6 +267,7 @@ ENVIRONMENT_UNKNOWN = "EnvironmentUnknown"
 # Reasons of the condition Promotable
 NO_OBSTACLES = "NoObstacles"
 OBSTACLES_FOUND = "ObstaclesFound"
+CHART_UNUSABLE = "ChartUnusable"
 
 # Reasons of the condition AccessMatchesSpec
 MATCHES_SPEC = "MatchesSpec"

@@ -37,6 +37,10 @@ from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 
 HELM_NAME = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
+CHART_VERSION = (
+    r"^v?([0-9]+)(\.[0-9]+)?(\.[0-9]+)?(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$"
+)
+"""What Helm accepts as the version of a chart, which is more than Semantic Versioning allows."""
 DEFAULT_COMPONENT = "app"
 """The component's name in a Release with the short form ``chart``."""
 MOST_IMAGES = 256
@@ -94,7 +98,9 @@ class Chart(Schema):
     name: Annotated[str, Field(pattern=r"^[a-zA-Z0-9._-]+$", max_length=128)] | None = Field(
         None, description="Name of the chart in the repository."
     )
-    version: Semver = Field(description="Version of the chart.")
+    version: Annotated[str, Field(pattern=CHART_VERSION, max_length=256)] = Field(
+        description="Version of the chart, in any form that Helm accepts, such as 1.4.0, v1.4.0, 1.4, or 2026.03.05."
+    )
     digest: Digest | None = Field(
         None,
         description="Digest of the OCI manifest, or of the archive in a chart repository. Optional below tier UAT, "

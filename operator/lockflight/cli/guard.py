@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import IO, Any
 
 import click
-import yaml
 from pydantic import ValidationError
 
 from lockflight.api.common import (
@@ -252,11 +251,9 @@ def _counts(app: App) -> None:
 
 @guard.command("policies")
 @click.argument("folder", type=click.Path(file_okay=False, path_type=Path))
-@click.option(
-    "--values", type=click.File("r", encoding="utf-8"), metavar="FILE", help="Values file of the operator's chart."
-)
+@click.option("--values", type=click.File("rb"), metavar="FILE", help="Values file of the operator's chart.")
 @root_option
-def write_policies(folder: Path, values: IO[str] | None, root: str) -> None:
+def write_policies(folder: Path, values: IO[bytes] | None, root: str) -> None:
     """Write the admission policies to FOLDER, for an API server that loads them from files.
 
     Give it the values with which the operator is installed: the policies depend on guard and serviceAccount. See
@@ -265,8 +262,9 @@ def write_policies(folder: Path, values: IO[str] | None, root: str) -> None:
 
     from lockflight.admission.shipped import HEADER, static_files
     from lockflight.admission.writers import Guard
+    from lockflight.cli.releasespec import values_from
 
-    settings: dict[str, Any] = (yaml.safe_load(values) if values else None) or {}
+    settings = values_from(values.read(), f"--values {values.name}") if values else {}
     account = (settings.get("serviceAccount") or {}).get("name") or "lockflight"
     try:
         guard = Guard.model_validate(settings.get("guard") or {})

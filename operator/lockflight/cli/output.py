@@ -65,9 +65,9 @@ def _wrapped(row: Sequence[str], widths: Sequence[int]) -> Iterator[str]:
 def show_data(app: App, data: object) -> None:
     """Print ``data`` as YAML or JSON, according to ``-o``."""
     if app.output == "yaml":
-        import yaml
+        from lockflight.cli.yaml_output import dump_documents
 
-        click.echo(yaml.safe_dump(data, sort_keys=False, allow_unicode=True), nl=False)
+        click.echo(dump_documents([data]), nl=False)
     else:
         click.echo(json.dumps(data, indent=2, ensure_ascii=False))
 
@@ -156,6 +156,6 @@ def _style(cell: str) -> str:
 
 def show_documents(documents: Sequence[Mapping[str, Any]]) -> None:
     """Print objects as YAML for kubectl apply."""
-    import yaml
+    from lockflight.cli.yaml_output import dump_documents
 
-    click.echo(yaml.safe_dump_all([json.loads(json.dumps(each)) for each in documents], sort_keys=False), nl=False)
+    click.echo(dump_documents(json.loads(json.dumps(document)) for document in documents), nl=False)

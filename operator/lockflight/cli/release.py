@@ -149,7 +149,7 @@ def create(
 
     Running it again with the same content changes nothing; other content under the same version is an error. Warns
     about everything that a later environment will reject: a missing tag, images whose digest cannot be found, evidence
-    that does not count, cluster-scoped objects.
+    that does not count, cluster-scoped objects. The exit code is 1 if a chart turns out to be unusable within 15 s.
     """
     from pydantic import ValidationError
 
@@ -269,13 +269,19 @@ def scope(texts: Sequence[str], *, from_git: bool) -> tuple[ScopeItem, ...]:
 
 
 def _warn(app: App, name: str) -> None:
-    """Wait until the operator has processed the release, then print what later environments will reject."""
+    """Wait until the operator has processed the release, then print what later environments will reject.
+
+    Raises CliError if a chart cannot be used.
+    """
+    state = [f"the operator has not processed {name} yet"]
 
     def look() -> Release | None:
         release = get(app, Release, name)
-        stalled = find(release.status.conditions, reasons.STALLED)
-        is_done = find(release.status.conditions, reasons.PROMOTABLE) or (stalled and stalled.status == "True")
-        return release if is_done else None
+        _check_charts(release)
+        ready = find(release.status.conditions, reasons.READY)
+        if ready and ready.status == "False" and release.status.digest is None:
+            state[0] = f"release {name} is not resolved yet: {ready.message}; the operator tries again"
+        return release if find(release.status.conditions, reasons.PROMOTABLE) else None
 
     if missing_operator(app, ROOT) is None:
         try:
@@ -284,7 +290,22 @@ def _warn(app: App, name: str) -> None:
             pass
         else:
             return
-    output.note(f"the operator has not processed {name} yet: check {app.command('board')} later")
+    output.note(f"{state[0]}: check {app.command('board')} later")
+
+
+def _check_charts(release: Release, environment: str | None = None) -> None:
+    """Raise CliError if the operator has found that a chart cannot be used, at all or in ``environment``."""
+    name = release.metadata.name
+    stalled = find(release.status.conditions, reasons.STALLED)
+    if stalled and stalled.status == "True" and stalled.observed_generation == release.metadata.generation:
+        msg = f"release {name} cannot be resolved: {stalled.message}"
+        raise CliError(msg)
+    promotable = find(release.status.conditions, reasons.PROMOTABLE)
+    failures = (obstacle for obstacle in release.status.obstacles if obstacle.gate == reasons.BINDING)
+    is_affected = environment is None or any(environment in obstacle.environments for obstacle in failures)
+    if promotable and promotable.reason == reasons.CHART_UNUSABLE and is_affected:
+        msg = f"release {name} cannot be deployed: {promotable.message}"
+        raise CliError(msg)
 
 
 def _print_warnings(release: Release) -> bool:
@@ -302,13 +323,10 @@ def _wait(app: App, name: str, environment: str | None, timeout: timedelta) -> N
 
     def look() -> Release | None:
         release = get(app, Release, name)
+        _check_charts(release, environment)
         if not any(reported):
             reported.append(_print_warnings(release))
         if environment is None:
-            stalled = find(release.status.conditions, reasons.STALLED)
-            if stalled and stalled.status == "True" and stalled.observed_generation == release.metadata.generation:
-                msg = f"release {name} cannot be resolved: {stalled.message}"
-                raise CliError(msg)
             ready = find(release.status.conditions, reasons.READY)
             last_message[0] = f"release {name} is not resolved yet{': ' + ready.message if ready else ''}"
             return release if release.status.digest else None
@@ -323,6 +341,8 @@ def _wait(app: App, name: str, environment: str | None, timeout: timedelta) -> N
         return None
 
     release = wait_for(app, timeout, look, lambda: f"{last_message[0]}; see {app.command('board')}")
+    if environment is None and not any(reported):
+        _warn(app, name)
     if app.as_data:
         output.show_data(app, app.api.get(RELEASE, app.namespace, release.metadata.name))
     else:

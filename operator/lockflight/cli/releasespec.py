@@ -5,6 +5,7 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import reduce
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit, urlunsplit
@@ -26,8 +27,9 @@ from lockflight.api.release import (
     Source,
 )
 from lockflight.cli.commands import CliError
+from lockflight.policy.plans.values_file import NotAMappingError, merge_values, read_values_file
 from lockflight.policy.plans.yaml import YamlError
-from lockflight.policy.plans.yaml import read_document as read
+from lockflight.policy.terms.versions import is_same_chart_version
 
 MAX_AUTHORS = 64
 MAX_SCOPE = 128
@@ -162,7 +164,7 @@ def chart_from(reference: str, version: str, *, explicit: bool, repository: str 
         raise click.UsageError(msg)
     # OCI tags use _ instead of + in versions.
     tag = match["tag"].replace("_", "+") if match["tag"] else None
-    if tag and explicit and tag != version:
+    if tag and explicit and not is_same_chart_version(tag, version):
         msg = f"the chart says version {tag}, --chart-version says {version}: give one of them"
         raise click.UsageError(msg)
     if match["digest"] and digest and match["digest"] != digest:
@@ -182,38 +184,34 @@ def pair(text: str, option: str) -> tuple[str, str]:
 
 def read_values(path: str, option: str) -> dict[str, Any]:
     """Helm values from a YAML or JSON file of at most 1 MiB. Raises click.UsageError."""
-
     try:
         with Path(path).open("rb") as file:
             data = file.read(MAX_BYTES + 1)
-        if len(data) > MAX_BYTES:
-            msg = f"{option} {path}: more than {MAX_BYTES} bytes"
-            raise click.UsageError(msg)
-        values = read(data)
-    except OSError as problem:
-        msg = f"{option} {path}: {problem.strerror}"
-        raise click.UsageError(msg) from problem
-    except YamlError as problem:
-        line = f", line {problem.line}" if problem.line else ""
-        msg = f"{option} {path} is not valid YAML{line}: {problem}"
-        raise click.UsageError(msg) from problem
-    if values is None:
-        return {}
-    if not isinstance(values, dict):
-        msg = f"{option} {path}: values must be a mapping, not {type(values).__name__}"
+    except OSError as error:
+        msg = f"{option} {path}: {error.strerror}"
+        raise click.UsageError(msg) from error
+    return values_from(data, f"{option} {path}")
+
+
+def values_from(data: bytes, source: str) -> dict[str, Any]:
+    """Helm values from the content of a file. Raises click.UsageError."""
+    if len(data) > MAX_BYTES:
+        msg = f"{source}: more than {MAX_BYTES} bytes"
         raise click.UsageError(msg)
-    return values
+    try:
+        return read_values_file(data)
+    except NotAMappingError as error:
+        msg = f"{source}: {error}"
+        raise click.UsageError(msg) from error
+    except YamlError as error:
+        line = f", line {error.line}" if error.line else ""
+        msg = f"{source} is not valid YAML{line}: {error}"
+        raise click.UsageError(msg) from error
 
 
 def merged(layers: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """Merge values like Helm: mappings are merged, everything else is replaced."""
-    result: dict[str, Any] = {}
-    for layer in layers:
-        for key, value in layer.items():
-            previous = result.get(key)
-            both_are_mappings = isinstance(previous, Mapping) and isinstance(value, Mapping)
-            result[key] = merged([previous, value]) if both_are_mappings and isinstance(previous, Mapping) else value
-    return result
+    return reduce(merge_values, layers, {})
 
 
 def components(
@@ -347,11 +345,16 @@ def differences(stored: Any, requested: Any, path: str = "") -> Iterator[str]:
     """The fields in which two JSON values differ, as ``chart.digest (existing a, new b)``."""
     if isinstance(stored, Mapping) and isinstance(requested, Mapping):
         for key in sorted(stored.keys() | requested.keys()):
-            yield from differences(stored.get(key), requested.get(key), f"{path}.{key}" if path else str(key))
+            field = f"{path}.{key}" if path else str(key)
+            if stored.get(key) is None and requested.get(key) is None and (key in stored) != (key in requested):
+                # In values, null removes a default of the chart.
+                old, new = ("null", "absent") if key in stored else ("absent", "null")
+                yield f"{field} (existing {old}, new {new})"
+            yield from differences(stored.get(key), requested.get(key), field)
     elif isinstance(stored, list) and isinstance(requested, list) and len(stored) == len(requested):
         for index, (old, new) in enumerate(zip(stored, requested, strict=True)):
             yield from differences(old, new, f"{path}[{_key(old, new, index)}]")
-    elif stored != requested:
+    elif stored != requested or isinstance(stored, bool) != isinstance(requested, bool):
         yield f"{path} (existing {_value_text(stored)}, new {_value_text(requested)})"
 
 

@@ -97,7 +97,7 @@ def _read_source(app: App, ref: ValuesSource, name: str) -> Mapping[str, Any]:
         if content is None:
             msg = f"it has no key {ref.key}"
             raise CliError(msg)
-        return parse(content, name, _LARGEST)
+        return parse(content, name, _LARGEST, secret=ref.kind == "Secret")
     except SourceError as problem:
         raise CliError(problem.problem.message) from None
     except binascii.Error:

@@ -1,14 +1,17 @@
 """Charts and images in registries, and their signatures."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Protocol
+from typing import Final, Protocol
 
 from lockflight.api import reasons
 from lockflight.api.environment_rules import Trust
 from lockflight.api.release import Chart
 from lockflight.policy.terms.rights import Signature, UntrustedSignature
 from lockflight.ports.errors import PortError
+
+_MAX_CAUSES: Final = 8
 
 
 class ChartError(PortError):
@@ -25,6 +28,16 @@ class CacheError(ChartError):
 
     def __init__(self, message: str) -> None:
         super().__init__(reasons.CACHE_FULL, message, final=False)
+
+
+def combine_errors(errors: Sequence[ChartError]) -> ChartError:
+    """One error with the messages of all. It has the reason of the first final one, or else of the first."""
+    if len(errors) == 1:
+        return errors[0]
+    main = next((error for error in errors if error.final), errors[0])
+    messages = list(dict.fromkeys(map(str, errors)))
+    more = [f"and {len(messages) - _MAX_CAUSES} more"] if len(messages) > _MAX_CAUSES else []
+    return ChartError(main.reason, "; ".join([*messages[:_MAX_CAUSES], *more]), final=main.final)
 
 
 class ImageError(PortError):

@@ -22,11 +22,16 @@ from lockflight.policy.changes.automatic import (
 )
 from lockflight.policy.changes.hotfix import back_merge, back_merged_condition
 from lockflight.policy.changes.standard import check_pattern
-from lockflight.policy.promotion.obstacles import describe_obstacles, environments_to_plan, find_obstacles
+from lockflight.policy.promotion.obstacles import (
+    describe_obstacles,
+    environments_to_plan,
+    find_obstacles,
+    promotable_reason,
+)
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import release_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.ports.charts import ChartError
+from lockflight.ports.charts import ChartError, combine_errors
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.change.assess import Assessment, assess
@@ -63,7 +68,8 @@ async def set_promotable_condition(
     rules = sorted((e.metadata.uid, e.metadata.generation) for e in environments.values())
     state = hash((len(release.status.evidence), len(release.status.images), *rules))
     changed = deps.checked.promotable_changed(uid, state)
-    if previous is not None and not changed:
+    # A ConfigMap or Secret with values may have been corrected, which ``state`` does not show.
+    if previous is not None and not changed and previous.reason != reasons.CHART_UNUSABLE:
         deps.checked.record_promotable(uid, state)
         return release
     created = release.metadata.creation_timestamp
@@ -94,7 +100,7 @@ async def set_promotable_condition(
     promotable = condition(
         reasons.PROMOTABLE,
         not obstacles,
-        reasons.OBSTACLES_FOUND if obstacles else reasons.NO_OBSTACLES,
+        promotable_reason(obstacles, plans),
         (text if len(text) <= _MAX_MESSAGE else f"{text[: _MAX_MESSAGE - 1]}…")
         or "no known obstacles in any environment",
         generation=release.metadata.generation,
@@ -183,17 +189,24 @@ async def _resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, 
     resolved = {c.name: c for c in status.components}
     problem: ChartError | None = None
     if status.digest is None:
-        try:
-            for part in release.spec.parts():
+        errors: list[ChartError] = []
+        for part in release.spec.parts():
+            try:
                 check_values_size(part.values, f"spec.components[{part.name}].values", deps.options.values_max_bytes)
-                if part.name not in resolved:
+            except ChartError as error:
+                errors.append(error)
+            # A registry that does not answer would make every further chart wait as long.
+            if part.name not in resolved and all(error.final for error in errors):
+                try:
                     digest = await deps.charts.resolve(part.chart)
                     pulled = await deps.charts.pull(part.chart, digest)
-                    resolved[part.name] = ResolvedComponent(
-                        name=part.name, chart_digest=digest, archive_digest=pulled.archive
-                    )
-        except ChartError as error:
-            problem = error
+                except ChartError as error:
+                    errors.append(error)
+                    continue
+                resolved[part.name] = ResolvedComponent(
+                    name=part.name, chart_digest=digest, archive_digest=pulled.archive
+                )
+        problem = combine_errors(errors) if errors else None
         status = status.with_fields(components=tuple(resolved.values()))
     frozen = status.digest
     if problem is None and frozen is None:

@@ -62,3 +62,23 @@ def test_a_missing_file_is_a_temporary_error(tmp_path: Path) -> None:
     with pytest.raises(ChartError, match="cannot be read") as refused:
         load(tmp_path / "abc.tgz")
     assert not refused.value.final
+
+
+def test_files_that_only_look_like_schemas_and_subcharts_are_left_alone() -> None:
+    files = {
+        "sample/Chart.yaml": "---\nname: sample\nversion: v1.4\n---\n",
+        "sample/files/values.schema.json": '{"$ref": "https://schemas.example/a"}',
+        "sample/templates/app-values.schema.json": "{{ not JSON }}",
+        "sample/files/plugin.tgz": "no archive",
+        "sample/charts/_old/values.schema.json": "not JSON",
+    }
+    assert describe(archive(**files), "chart x").version == "v1.4"
+
+
+@pytest.mark.parametrize(
+    "name", ["sample/./values.schema.json", "sample/a/../values.schema.json/.", "sample\\charts\\a/values.schema.json"]
+)
+def test_a_schema_is_found_under_every_name_that_helm_reads(name: str) -> None:
+    files = {"sample/Chart.yaml": "name: sample\nversion: 1.0.0\n", name: '{"$ref": "https://schemas.example/a"}'}
+    with pytest.raises(ChartError, match=r"refers to https://schemas\.example/a"):
+        describe(archive(**files), "chart x")

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from lockflight.cli.releasespec import differences
 from tests.unit.cli.fakes import DIGEST, NOW, OTHER, STACK, Clock, FakeApi, data, promotion, release, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0")
@@ -156,7 +157,7 @@ def test_an_invalid_version_is_invalid_usage() -> None:
     assert "version: 'v2' is not a semantic version, such as 1.4.0" in result.stderr
 
 
-@pytest.mark.parametrize("text", ["- a list", "a: [", "!!python/object:os.system {}"])
+@pytest.mark.parametrize("text", ["- a list", "a: [", "a: 1\n---\n- b"])
 def test_a_values_file_without_a_mapping_is_invalid_usage(tmp_path: Path, text: str) -> None:
     path = tmp_path / "values.yaml"
     path.write_text(text)
@@ -165,7 +166,7 @@ def test_a_values_file_without_a_mapping_is_invalid_usage(tmp_path: Path, text: 
 
 def test_waiting_ends_when_the_charts_are_resolved() -> None:
     api = FakeApi()
-    clock = Clock(lambda n: api.put(release("2.4.0")) if n == 3 else None)
+    clock = Clock(lambda n: api.put(release("2.4.0", OBSTACLES)) if n == 3 else None)
     result = run(api, *CREATE, *CHART, "--wait", clock=clock)
     assert result.exit_code == 0
     assert result.stdout.endswith("release payments-2.4.0 is resolved\n")
@@ -208,7 +209,35 @@ def test_the_release_is_created_without_an_operator() -> None:
     assert "the operator has not processed payments-2.4.0 yet" in result.stderr
 
 
-def test_waiting_fails_at_once_if_a_chart_cannot_be_resolved() -> None:
+@pytest.mark.parametrize("waiting", [(), ("--wait",), ("--wait", "uat")])
+def test_a_chart_that_cannot_be_rendered_is_an_error(waiting: tuple[str, ...]) -> None:
+    unusable = OBSTACLES["conditions"][0] | {"reason": "ChartUnusable", "message": "uat: host is required"}
+    obstacle = {"environments": ["uat"], "gate": "Binding", "message": "host is required"}
+    api = FakeApi()
+    clock = Clock(lambda _: api.put(release("2.4.0", {"conditions": [unusable], "obstacles": [obstacle]})))
+    result = run(api, *CREATE, *CHART, *waiting, clock=clock)
+    assert result.exit_code == 1
+    assert result.stderr.endswith("error: release payments-2.4.0 cannot be deployed: uat: host is required\n")
+
+
+def test_a_registry_that_refuses_is_named_while_the_operator_tries_again() -> None:
+    refused = OBSTACLES["conditions"][0] | {"type": "Ready", "reason": "RegistryRefused", "message": "no access"}
+    api = FakeApi()
+    clock = Clock(lambda _: api.put({**release("2.4.0"), "status": {"conditions": [refused]}}))
+    result = run(api, *CREATE, *CHART, clock=clock)
+    assert result.exit_code == 0
+    assert "release payments-2.4.0 is not resolved yet: no access; the operator tries again" in result.stderr
+
+
+def test_a_null_in_the_values_is_other_content() -> None:
+    assert list(differences({"values": {"a": 1}}, {"values": {"a": True, "probe": None}})) == [
+        "values.a (existing 1, new True)",
+        "values.probe (existing absent, new null)",
+    ]
+
+
+@pytest.mark.parametrize("waiting", [(), ("--wait",), ("--wait", "uat")])
+def test_a_chart_that_cannot_be_resolved_is_an_error(waiting: tuple[str, ...]) -> None:
     stalled = {
         "type": "Stalled",
         "status": "True",
@@ -219,7 +248,7 @@ def test_waiting_fails_at_once_if_a_chart_cannot_be_resolved() -> None:
     }
     api = FakeApi()
     clock = Clock(lambda _: api.put({**release("2.4.0"), "status": {"conditions": [stalled]}}))
-    result = run(api, *CREATE, *CHART, "--wait", clock=clock)
+    result = run(api, *CREATE, *CHART, *waiting, clock=clock)
     assert (result.exit_code, result.stderr) == (1, "error: release payments-2.4.0 cannot be resolved: no such chart\n")
 
 

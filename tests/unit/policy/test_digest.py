@@ -51,7 +51,7 @@ def test_other_content_has_another_digest(one: dict[str, Any], other: dict[str, 
     assert one == other or canonical_digest(one) != canonical_digest(other)
 
 
-@pytest.mark.parametrize("value", [2**53, float("nan"), float("inf"), "\ud800", {1: "x"}, object()])
+@pytest.mark.parametrize("value", [float("nan"), float("inf"), "\ud800", {1: "x"}, object()])
 def test_values_outside_of_canonical_json_are_refused(value: Any) -> None:
     with pytest.raises(ValueError, match=r".+"):
         canonical_digest({"a": [value]} if not isinstance(value, dict) else value)
@@ -59,7 +59,7 @@ def test_values_outside_of_canonical_json_are_refused(value: Any) -> None:
 
 def test_the_error_names_the_invalid_field() -> None:
     with pytest.raises(ValueError, match=r"^api\.ports\[1\]\.number cannot be written as canonical JSON: "):
-        canonical_digest({"api": {"ports": [{}, {"number": 2**60}]}})
+        canonical_digest({"api": {"ports": [{}, {"number": float("inf")}]}})
 
 
 CHARTS = {"app": digest("chart")}
@@ -105,7 +105,7 @@ def test_the_change_digest_covers_all_plans_in_any_order() -> None:
 
 
 def test_the_search_for_an_invalid_field_does_not_copy_a_long_key_for_each_field() -> None:
-    value = {"k" * 100_000: {**{f"a{n}": n for n in range(1000)}, "invalid": 2**60}}
+    value = {"k" * 100_000: {**{f"a{n}": n for n in range(1000)}, "invalid": float("inf")}}
     tracemalloc.start()
     with pytest.raises(ValueError, match="cannot be written as canonical JSON"):
         canonical_digest(value)

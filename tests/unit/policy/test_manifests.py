@@ -53,3 +53,7 @@ def test_invalid_objects_are_refused(text: str, problem: str) -> None:
 def test_the_number_of_objects_is_limited() -> None:
     with pytest.raises(ManifestError, match="more than 2,000 objects: split the chart"):
         read_manifest("---\n{apiVersion: v1, kind: Service}\n" * (MOST_OBJECTS + 1))
+
+
+def test_a_list_whose_loop_renders_nothing_is_empty() -> None:
+    assert read_manifest("apiVersion: v1\nkind: List\nitems:\n") == ()

@@ -241,8 +241,14 @@ def test_objects_may_name_the_target_namespace() -> None:
     assert isinstance(planned(workload(namespace=NAMESPACE)), PlannedComponent)
 
 
+def test_the_largest_integers_of_a_crd_are_planned_exactly() -> None:
+    plans = [planned({"kind": "ConfigMap", "metadata": {"name": "x"}, "maximum": 2**63 - n}) for n in (1, 1, 2)]
+    assert all(isinstance(plan, PlannedComponent) for plan in plans)
+    assert plans[0] == plans[1] != plans[2]
+
+
 def test_values_outside_of_canonical_json_are_a_problem() -> None:
-    found = planned({"kind": "ConfigMap", "metadata": {"name": "x"}, "n": 2**60})
+    found = planned({"kind": "ConfigMap", "metadata": {"name": "x"}, "n": float("inf")})
     assert isinstance(found, PlanProblem)
     assert (found.reason, found.final) == (reasons.NOT_CANONICAL, True)
 

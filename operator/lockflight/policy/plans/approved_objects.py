@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.same_text import is_same_text
+from lockflight.policy.terms.numbers import is_same_number
 
 Manifest = Mapping[str, Any]
 Objects = Sequence[Manifest]
@@ -207,7 +208,7 @@ class _Comparison:
             is_metadata = ".annotations." in path or ".labels." in path
             return is_same_text(planned, again, applied, self.revision, hashes=is_metadata)
         if all(isinstance(each, int | float) and not isinstance(each, bool) for each in (planned, again, applied)):
-            return bool(planned != again or planned == applied)
+            return bool(planned != again or is_same_number(planned, applied))
         return any(type(each) is type(applied) and each == applied for each in (planned, again))
 
 

@@ -46,6 +46,9 @@ def expand_lists(document: Any) -> Iterator[Mapping[str, Any]]:
         yield document
         return
     kind, items = document.get("kind"), document["items"]
+    if items is None and str(kind).endswith("List"):
+        # A template's loop over nothing.
+        return
     if not isinstance(items, list):
         msg = f"{kind} {_object_name(document)}: items must be a list, because Helm treats each object with them as one"
         raise ManifestError(msg)

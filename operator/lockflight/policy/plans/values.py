@@ -4,13 +4,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-import rfc8785
-
 from lockflight.api import reasons
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import Component, Release
 from lockflight.api.schema import MOST_VALUES_LEVELS, is_nested_deeper
-from lockflight.policy.plans.yaml import Budget, YamlError, read_document
+from lockflight.policy.plans.values_file import NotAMappingError, read_values_file
+from lockflight.policy.plans.values_file import merge_values as merge_values
+from lockflight.policy.plans.yaml import Budget, YamlError
 from lockflight.policy.terms.plan import PlanProblem
 
 
@@ -70,20 +70,6 @@ def value_layers(
     return [(source, values) for source, values in layers if values]
 
 
-def merge_values(low: Mapping[str, Any], high: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge ``high`` over ``low`` as Helm does: objects are merged, everything else is replaced.
-
-    Null values are kept, because Helm uses them to remove a chart's default.
-    """
-    merged = dict(low)
-    for key, value in high.items():
-        before = merged.get(key)
-        merged[key] = (
-            merge_values(before, value) if isinstance(before, Mapping) and isinstance(value, Mapping) else value
-        )
-    return merged
-
-
 # Parsing Helm values from ConfigMaps and Secrets. Messages never quote them.
 
 
@@ -100,31 +86,28 @@ class ValuesSourceError(Exception):
         self.problem = PlanProblem(reason, message)
 
 
-def parse_values(text: str | bytes, source: str, limit: int) -> Mapping[str, Any]:
-    """Parse Helm values of at most ``limit`` bytes. Raises ValuesSourceError, which never quotes the text."""
+def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool = True) -> Mapping[str, Any]:
+    """Parse Helm values of at most ``limit`` bytes. Raises ValuesSourceError, which never quotes the text.
+
+    ``secret``: refuse numbers that Helm would round, because no plan shows what becomes of them.
+    """
     if len(text) > limit:
         raise ValuesSourceError(
             reasons.VALUES_TOO_LARGE, f"{source} is {len(text)} bytes, but at most {limit} are allowed"
         )
     try:
-        values = read_document(text, Budget(_MOST_NODES))
+        values = read_values_file(text, Budget(_MOST_NODES))
+    except NotAMappingError:
+        msg = f"{source} is not a YAML mapping: write Helm values as key: value"
+        raise ValuesSourceError(reasons.VALUES_UNREADABLE, msg) from None
     except YamlError as problem:
         if problem.limit:
             raise ValuesSourceError(reasons.VALUES_TOO_LARGE, f"{source} {_TOO_LARGE}") from None
         line = f", line {problem.line}" if problem.line else ""
         raise ValuesSourceError(reasons.VALUES_UNREADABLE, f"{source} is not YAML{line}: write Helm values") from None
-    if not isinstance(values, dict):
-        raise ValuesSourceError(
-            reasons.VALUES_UNREADABLE, f"{source} is not a YAML mapping: write Helm values as key: value"
-        )
     if is_nested_deeper(values, MOST_VALUES_LEVELS):
         raise ValuesSourceError(reasons.VALUES_TOO_LARGE, f"{source} {_TOO_LARGE}")
-    try:
-        rfc8785.dumps(values)
-        exact = not _has_huge_number(values)
-    except ValueError:
-        exact = False
-    if not exact:
+    if secret and _has_huge_number(values):
         msg = f"{source} holds a number that JSON cannot hold exactly: put it in quotes"
         raise ValuesSourceError(reasons.VALUES_NOT_CANONICAL, msg) from None
     return values
@@ -134,4 +117,4 @@ def _has_huge_number(value: Any) -> bool:
     """Whether a long number without quotes, such as a PIN, was rounded."""
     if isinstance(value, dict | list):
         return any(map(_has_huge_number, value.values() if isinstance(value, dict) else value))
-    return isinstance(value, float) and abs(value) > _LARGEST_EXACT
+    return isinstance(value, int | float) and abs(value) >= _LARGEST_EXACT

@@ -5,6 +5,7 @@ text, the last of several equal keys counts, and keys become text. Whatever they
 next, and tags that hide what stands there, are refused.
 """
 
+import base64
 import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -47,8 +48,11 @@ class Budget:
             raise YamlError(msg, line, limit=True)
 
 
-def read_documents(text: str, budget: Budget | None = None) -> Iterator[Any]:
-    """All documents, separated like in Kubernetes programs; empty ones are None. Raises YamlError."""
+def read_documents(text: str, budget: Budget | None = None, *, any_tag: bool = False) -> Iterator[Any]:
+    """All documents, separated like in Kubernetes programs; empty ones are None. Raises YamlError.
+
+    ``any_tag``: decode ``!!binary`` and ignore unknown tags. Only for text that nobody else reads afterwards.
+    """
     budget = budget or Budget()
     line, start = 0, 0
     for separator in _SEPARATOR.finditer(text):
@@ -58,18 +62,18 @@ def read_documents(text: str, budget: Budget | None = None) -> Iterator[Any]:
             msg = "a line that begins with --- separates documents, and nothing but a comment may follow in it"
             raise YamlError(msg, line_number + 1)
         if separator.start() > start:
-            yield read_document(text[start : separator.start()], budget, line)
+            yield read_document(text[start : separator.start()], budget, line, any_tag=any_tag)
         line, start = line_number, separator.end()
-    yield read_document(text[start:], budget, line)
+    yield read_document(text[start:], budget, line, any_tag=any_tag)
 
 
 _SEPARATOR: Final = re.compile(r"^---([^\n]*)", re.MULTILINE)
 
 
-def read_document(text: str | bytes, budget: Budget | None = None, line: int = 0) -> Any:
+def read_document(text: str | bytes, budget: Budget | None = None, line: int = 0, *, any_tag: bool = False) -> Any:
     """The only document in ``text``, which begins after ``line`` other lines. Raises YamlError."""
     try:
-        return _Reader(budget or Budget(), line).read(text)
+        return _Reader(budget or Budget(), line, any_tag=any_tag).read(text)
     except yaml.YAMLError as problem:
         position = getattr(problem, "problem_mark", None)
         message = getattr(problem, "problem", None) or getattr(problem, "reason", None) or "it is not YAML"
@@ -109,7 +113,8 @@ class _OpenCollection:
 class _Reader:
     """Builds the document from parser events, without recursion, so that its size is known before it is too late."""
 
-    def __init__(self, budget: Budget, line: int) -> None:
+    def __init__(self, budget: Budget, line: int, *, any_tag: bool) -> None:
+        self._any_tag = any_tag
         self._budget = budget
         self._line = line
         self._open: list[_OpenCollection] = []
@@ -127,7 +132,7 @@ class _Reader:
                         self._open[-1].merges = True
                         self._open[-1].key = "<<"
                         continue
-                    value = _scalar(event, self._at(event))
+                    value = _scalar(event, self._at(event), any_tag=self._any_tag)
                     if event.anchor is not None:
                         self._anchors[event.anchor] = (value, 1, 0)
                     if is_key and isinstance(value, int | float) and _is_fraction(event):
@@ -142,7 +147,7 @@ class _Reader:
                 case yaml.DocumentStartEvent():
                     self._documents += 1
                     if self._documents > 1:
-                        msg = "two documents have no line with --- between them"
+                        msg = "two documents have no line with only --- between them, so Helm would ignore the second"
                         raise YamlError(msg, self._at(event))
         return self._root
 
@@ -154,7 +159,7 @@ class _Reader:
 
     def _begin(self, event: Any) -> None:
         line = self._at(event)
-        if event.tag not in _COLLECTION_TAGS:
+        if event.tag not in _COLLECTION_TAGS and not self._any_tag:
             raise YamlError(_odd_tag(event.tag), line)
         if self._expects_key():
             msg = "a key is a list or an object: only text can be a key"
@@ -272,12 +277,14 @@ def _merged(value: Any, line: int) -> Sequence[Mapping[str, Any]]:
     return sources
 
 
-def _scalar(event: yaml.ScalarEvent, line: int) -> Any:
+def _scalar(event: yaml.ScalarEvent, line: int, *, any_tag: bool) -> Any:
     text, tag = event.value, event.tag
     if tag is None:
         return _plain(text, line) if event.implicit[0] else text
     if tag not in _SCALAR_TAGS:
-        raise YamlError(_odd_tag(tag), line)
+        if not any_tag:
+            raise YamlError(_odd_tag(tag), line)
+        return _binary(text, line) if tag == _BINARY_TAG else text
     allowed = _SCALAR_TAGS[tag]
     if allowed is str:
         return text
@@ -288,6 +295,22 @@ def _scalar(event: yaml.ScalarEvent, line: int) -> Any:
         msg = f"a value is not what its tag !!{tag.rpartition(':')[2]} says"
         raise YamlError(msg, line)
     return value
+
+
+def is_text_without_quotes(text: str) -> bool:
+    """Whether ``text`` is not taken for a number, a boolean, or null."""
+    try:
+        return isinstance(_plain(text, 0), str)
+    except YamlError:
+        return False
+
+
+def _binary(text: str, line: int) -> str:
+    try:
+        return base64.b64decode(text.replace("\n", ""), validate=True).decode()
+    except ValueError:
+        msg = "a value with the tag !!binary is not text in Base64: remove the tag, and decode it in the template"
+        raise YamlError(msg, line) from None
 
 
 def _plain(text: str, line: int) -> Any:
@@ -363,5 +386,6 @@ _SCALAR_TAGS: Final[Mapping[str, type]] = {
     "tag:yaml.org,2002:bool": bool,
     "tag:yaml.org,2002:null": type(None),
 }
+_BINARY_TAG: Final = "tag:yaml.org,2002:binary"
 _FLOAT_TAG: Final = "tag:yaml.org,2002:float"
 _COLLECTION_TAGS: Final = frozenset({None, "!", "tag:yaml.org,2002:map", "tag:yaml.org,2002:seq"})

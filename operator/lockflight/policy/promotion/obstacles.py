@@ -19,6 +19,8 @@ from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
 _LONGEST = 1024
+_CHART_FAULTS: Final = (reasons.RENDER_FAILED, reasons.HELM_STORAGE_SECRET)
+"""What no permission from the platform team can resolve."""
 
 
 def environments_to_plan(effective_environments: Mapping[str, EffectiveEnvironment]) -> tuple[str, ...]:
@@ -50,6 +52,9 @@ def find_obstacles(
         if name in passed or name not in environments:
             continue
         plan = plans.get(name, strictest)
+        if name in plans and isinstance(plan, PlanProblem) and plan.reason == reasons.RENDER_FAILED:
+            # It may be due to the values of this environment, so it says nothing about the others.
+            obstacles.setdefault((reasons.BINDING, plan.message[:_LONGEST]), []).append(name)
         s = _snapshot(release, environments[name], effective_environments[name], plan)
         for gate, message in (
             *_permanent_problems(s, now),
@@ -57,6 +62,14 @@ def find_obstacles(
         ):
             obstacles.setdefault((gate, message[:_LONGEST]), []).append(name)
     return tuple(Obstacle(environments=tuple(n), gate=g, message=m) for (g, m), n in obstacles.items())
+
+
+def promotable_reason(obstacles: Sequence[Obstacle], plans: Mapping[str, Plan | PlanProblem]) -> str:
+    """The reason of the condition Promotable. A chart is unusable if it fails in every environment that was planned."""
+    if not obstacles:
+        return reasons.NO_OBSTACLES
+    failed = [isinstance(plan, PlanProblem) and plan.reason in _CHART_FAULTS for plan in plans.values()]
+    return reasons.CHART_UNUSABLE if failed and all(failed) else reasons.OBSTACLES_FOUND
 
 
 def _later_environments(effective_environments: Mapping[str, EffectiveEnvironment]) -> Iterator[str]:

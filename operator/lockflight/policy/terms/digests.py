@@ -1,6 +1,7 @@
 """SHA-256 digests over canonical JSON (RFC 8785), and JSON pointers (RFC 6901)."""
 
 import hashlib
+import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -15,6 +16,10 @@ def canonical_digest(value: Any) -> str:
     try:
         return "sha256:" + hashlib.sha256(rfc8785.dumps(value)).hexdigest()
     except ValueError as problem:
+        if isinstance(problem, rfc8785.IntegerDomainError):
+            # RFC 8785 has no integers beyond 2^53, but CRDs do: maximum: 9223372036854775807. No JSON begins like this.
+            exact = json.dumps(value, sort_keys=True, separators=(",", ":"), allow_nan=False)
+            return "sha256:" + hashlib.sha256(f"exact:{exact}".encode()).hexdigest()
         location, cause = _invalid_field(value) or ("", problem)
         msg = f"{location or 'the value'} cannot be written as canonical JSON: {cause}"
         raise ValueError(msg) from problem

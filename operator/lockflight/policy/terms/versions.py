@@ -6,6 +6,8 @@ from typing import Final
 
 import semver
 
+from lockflight.api.release import CHART_VERSION
+
 _CONFIG: Final = re.compile(r"\+cfg\.([1-9][0-9]*)$")
 
 
@@ -13,6 +15,24 @@ _CONFIG: Final = re.compile(r"\+cfg\.([1-9][0-9]*)$")
 def parse_version(version: str) -> semver.Version:
     """Parse a semantic version, with a cache. Raises ValueError if it is invalid."""
     return semver.Version.parse(version)
+
+
+def parse_chart_version(version: str) -> semver.Version:
+    """Parse a version as Helm does: v1.4 is 1.4.0, and 2026.03.05 is 2026.3.5. Raises ValueError if it is invalid."""
+    match = re.fullmatch(CHART_VERSION, version)
+    if match is None:
+        msg = f"{version!r} is not the version of a chart"
+        raise ValueError(msg)
+    major, minor, patch = (int((part or "0").lstrip(".")) for part in match.group(1, 2, 3))
+    return semver.Version(major, minor, patch, match[4] and match[4][1:], match[6] and match[6][1:])
+
+
+def is_same_chart_version(one: str, other: str) -> bool:
+    """Whether both are the same version with the same build metadata, however they are written."""
+    try:
+        return parse_chart_version(one).to_tuple() == parse_chart_version(other).to_tuple()
+    except ValueError:
+        return one == other
 
 
 def version_order(version: str) -> tuple[semver.Version, int]:

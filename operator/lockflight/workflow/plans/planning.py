@@ -2,12 +2,11 @@
 digest."""
 
 import asyncio
+import json
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any, Final
-
-import rfc8785
 
 from lockflight.api import reasons
 from lockflight.api.environment import Environment
@@ -380,11 +379,10 @@ def requires_of(release: Release) -> tuple[tuple[str, str], ...]:
 
 
 def check_values_size(values: Mapping[str, Any] | None, source: str, limit: int) -> None:
-    """Raise ChartError if the values are larger than ``limit`` bytes as canonical JSON, or cannot be written as
-    such."""
+    """Raise ChartError if the values are larger than ``limit`` bytes as JSON, or cannot be written as such."""
     try:
-        size = len(rfc8785.dumps(values or {}))
-    except (rfc8785.CanonicalizationError, ValueError) as problem:
+        size = len(json.dumps(values or {}, ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode())
+    except ValueError as problem:
         raise ChartError(reasons.VALUES_NOT_CANONICAL, f"{source}: {problem}", final=True) from problem
     if size > limit:
         msg = f"{source} is {size} bytes, allowed are {limit}: keep large files out of values"

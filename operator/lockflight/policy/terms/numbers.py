@@ -1,0 +1,23 @@
+"""Compares numbers that went through Go programs, which round large ones to 64-bit floats."""
+
+from decimal import Decimal
+from typing import Any, Final
+
+_MAX_EXACT: Final = 2**53
+_MAX_FLOAT: Final = 1e308
+
+
+def is_same_number(one: Any, other: Any) -> bool:
+    """Whether both are numbers, and equal or one is how Go writes the other as a float.
+
+    The API server returns a CRD's ``maximum: 9223372036854775807`` as 9223372036854776000.
+    """
+    if not all(type(number) in (int, float) and abs(number) < _MAX_FLOAT for number in (one, other)):
+        return False
+    if one == other or abs(one) < _MAX_EXACT:
+        return bool(one == other)
+    return float(one) == float(other) and (_is_rounded(one) or _is_rounded(other))
+
+
+def _is_rounded(number: float) -> bool:
+    return isinstance(number, float) or Decimal(repr(float(number))) == number
