@@ -61,11 +61,12 @@ class HelmRenderer:
                 if job.revision == 1 or not await asyncio.to_thread(_may_look_up, folder / "chart.tgz"):
                     raise
                 # The upgrade needs something from the cluster. It will be applied if it renders like the installation.
-                text = await self._template(replace(job, revision=1), folder, capabilities.kube_version, apis)
+                job = replace(job, revision=1)
+                text = await self._template(job, folder, capabilities.kube_version, apis)
             rendered = await asyncio.to_thread(split, text)
-            if job.revision > 1 or not _DEFINITIONS.search(text):
+            if not _DEFINITIONS.search(text):
                 return rendered
-            # Helm first installs the definitions in a chart's folder crds, so its templates see these APIs.
+            # The definitions in a chart's folder crds are applied first, so its templates see these APIs.
             own = defined_apis(rendered.objects) - apis
             if own:
                 text = await self._template(job, folder, capabilities.kube_version, apis | own)

@@ -92,6 +92,13 @@ def test_a_baseline_replaces_only_the_defaults_that_it_sets() -> None:
             {"exit": {"verification": [{"name": "smoke", "helmTest": {"timeout": "9m"}}]}},
             "spec.exit.verification[smoke]",
         ),
+        (
+            "UAT",
+            {"helm": {"unknownFields": "Ignore"}},
+            {"helm": {"unknownFields": "Refuse"}},
+            "spec.helm.unknownFields",
+        ),
+        ("UAT", {"helm": {"noWaitFor": ["*/*"]}}, {"helm": {"noWaitFor": []}}, "spec.helm.noWaitFor"),
     ],
 )
 def test_a_less_strict_value_is_a_problem_that_names_field_and_limit(

@@ -30,6 +30,7 @@ from lockflight.policy.environments.settings import (
     bypassed_environments,
     merge_drift_rules,
     merge_emergency_control,
+    merge_helm_rules,
 )
 from lockflight.policy.plans.values import merge_values
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -182,6 +183,7 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problem
         auto_promote=base.auto_promote if spec.auto_promote is None else spec.auto_promote,
         auto_retries=base.auto_retries if spec.auto_retries is None else spec.auto_retries,
         timeout=spec.timeout or base.timeout,
+        helm=merge_helm_rules(spec.helm, base.helm, problems.refuse),
     )
 
 

@@ -367,7 +367,7 @@ def rules_of(effective: EffectiveEnvironment) -> Mapping[str, Any]:
             mode="json",
             by_alias=True,
             exclude_none=True,
-            include={"require", "soak", "entry", "change_control", "exit", "data"},
+            include={"require", "soak", "entry", "change_control", "exit", "data", "helm"},
         ),
         **drift_rules_in_plan(effective.spec),
     }
