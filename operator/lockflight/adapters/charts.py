@@ -14,6 +14,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from lockflight.adapters.chart_archive import MIB, UNREADABLE, read_contents, schema_errors
+from lockflight.adapters.chart_archives import ChartArchives
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.process import Finished, program, run
 from lockflight.api import reasons
@@ -170,6 +171,7 @@ class ChartCache:
         self._helm = program(binary)
         self._environment = environment
         self._folder = folder / "charts" / "sha256"
+        self._archives = ChartArchives(self._folder)
         self._max_bytes = max_bytes
         self._plain_http = frozenset(plain_http)
         self._slots = asyncio.Semaphore(_AT_ONCE)
@@ -205,7 +207,7 @@ class ChartCache:
         if not path.exists():
             await self._fetch(chart, digest)
         _, note = await asyncio.to_thread(load, path)
-        return PulledChart(digest, path, note.archive)
+        return self._archives.hand_out(PulledChart(digest, path, note.archive))
 
     async def _fetch(self, chart: Chart, digest: str | None) -> str:
         """Pull into the cache. The digest is that of the registry's manifest, or of the archive from a repository."""
@@ -230,6 +232,7 @@ class ChartCache:
         if errors:
             raise combine_errors(errors)
         with disk(self._folder):
+            self._archives.make_room(len(data), [self._path(pulling) for _, pulling in self._pulling])
             await asyncio.to_thread(self._store, chart, pulled_digest, data, note)
         return pulled_digest
 

@@ -8,20 +8,24 @@ import tarfile
 import tempfile
 import time
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from lockflight.adapters import charts
 from lockflight.adapters.helm_engine import HelmCommands
+from lockflight.adapters.helm_manifests import ManifestParser, Manifests
 from lockflight.adapters.helm_messages import (
     DEBUG_HINT,
     error_message,
     one_line,
 )
-from lockflight.adapters.helm_program import HEADROOM, Capabilities, ran_out_of_memory, split
+from lockflight.adapters.helm_program import HEADROOM, Capabilities, ran_out_of_memory
 from lockflight.api import reasons
+from lockflight.memory import MIB
+from lockflight.memory.caches import SizedCache
+from lockflight.memory.large_work import LARGE_BYTES
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.ports.charts import ChartError, PulledChart
@@ -32,7 +36,6 @@ _RENDER_SECONDS = 60.0
 _RENDERINGS = 2
 _LARGEST_RENDERING = 16 * 1_048_576
 _LEFTOVER_SECONDS = 600.0
-_DEFINITIONS = re.compile(r"^# Source: .*/crds/", re.MULTILINE)
 _LOOKUP = re.compile(rb"\blookup\s+[\"`$.(]")
 
 
@@ -47,33 +50,51 @@ class HelmRenderer:
         self._commands = commands
         self._scratch = scratch
         self._render_places = FairSlots(_RENDERINGS)
+        self._parser = ManifestParser()
+        self._large_charts: SizedCache[str, int] = SizedCache(MIB)
+        """By archive: the size of its last rendering, if that was large."""
+        self._rendering_large = asyncio.Lock()
 
     async def render(self, job: HelmJob, capabilities: Capabilities) -> Rendered:
         """All objects that would be applied. Raises RenderError; ChartError if the cached chart was changed."""
         apis = job.apis.union(capabilities.api_versions)
+        manifests = await self._manifests(job, capabilities, apis)
+        rendered = await self._parser.parse(manifests)
+        if not manifests.has_crds_folder:
+            return rendered
+        # The definitions in a chart's folder crds are applied first, so its templates see these APIs.
+        own = defined_apis(rendered.objects) - apis
+        if not own:
+            return rendered
+        del rendered
+        return await self._parser.parse(await self._manifests(job, capabilities, apis | own))
+
+    async def _manifests(self, job: HelmJob, capabilities: Capabilities, apis: frozenset[str]) -> Manifests:
+        """They are parsed afterwards, so that a large chart that waits for memory leaves its place to others.
+
+        Charts that are known to be large are rendered one at a time.
+        """
+        async with self._rendering_large if job.chart.archive in self._large_charts else nullcontext():
+            manifests = await self._run_helm(job, capabilities, apis)
+        if manifests.size >= LARGE_BYTES:
+            self._large_charts[job.chart.archive] = manifests.size
+        return manifests
+
+    async def _run_helm(self, job: HelmJob, capabilities: Capabilities, apis: frozenset[str]) -> Manifests:
         async with (
             self._render_places.taken(job.namespace),
             working_folder(self._scratch, job.chart, job.values) as folder,
         ):
             try:
-                text = await self._template(job, folder, capabilities.kube_version, apis)
+                return await self._template(job, folder, capabilities.kube_version, apis)
             except _TemplateError:
                 if job.revision == 1 or not await asyncio.to_thread(_may_look_up, folder / "chart.tgz"):
                     raise
                 # The upgrade needs something from the cluster. It will be applied if it renders like the installation.
                 job = replace(job, revision=1)
-                text = await self._template(job, folder, capabilities.kube_version, apis)
-            rendered = await asyncio.to_thread(split, text)
-            if not _DEFINITIONS.search(text):
-                return rendered
-            # The definitions in a chart's folder crds are applied first, so its templates see these APIs.
-            own = defined_apis(rendered.objects) - apis
-            if own:
-                text = await self._template(job, folder, capabilities.kube_version, apis | own)
-                rendered = await asyncio.to_thread(split, text)
-            return rendered
+                return await self._template(job, folder, capabilities.kube_version, apis)
 
-    async def _template(self, job: HelmJob, folder: Path, kube_version: str, apis: frozenset[str]) -> str:
+    async def _template(self, job: HelmJob, folder: Path, kube_version: str, apis: frozenset[str]) -> Manifests:
         """The rendered chart as text. Raises RenderError."""
         args = [
             "template",
@@ -98,7 +119,7 @@ class HelmRenderer:
             raise RenderError(msg)
         if result.code != 0:
             raise _TemplateError(one_line(error_message(result, folder)).removesuffix(DEBUG_HINT).strip())
-        return result.out.decode(errors="replace")
+        return Manifests(result.out)
 
 
 def _may_look_up(chart: Path) -> bool:

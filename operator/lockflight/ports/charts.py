@@ -44,7 +44,7 @@ class ImageError(PortError):
     """The digest of an image cannot be found out. The message says why, and what to do."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, weakref_slot=True)
 class PulledChart:
     """A chart archive in the content-addressed cache, verified against ``digest`` when pulled and at every use."""
 
