@@ -363,6 +363,16 @@ spec:
                 maxItems: 32
                 type: array
                 x-kubernetes-list-type: set
+              replace:
+                description: Objects, such as StatefulSet/payments-db, that may be deleted and created again where this
+                  release changes an immutable field of them, and to roll it back. Part of the release digest.
+                items:
+                  maxLength: 320
+                  pattern: ^[A-Z][A-Za-z0-9]*/[^/\s]+$
+                  type: string
+                maxItems: 32
+                type: array
+                x-kubernetes-list-type: set
               requires:
                 description: Other applications that must be running and verified in an environment before this release
                   can enter.
@@ -545,6 +555,9 @@ spec:
             - fieldPath: .requires
               message: 'requires of a release cannot be changed: create another version'
               rule: has(self.requires) == has(oldSelf.requires) && (!has(self.requires) || self.requires == oldSelf.requires)
+            - fieldPath: .replace
+              message: 'replace of a release cannot be changed: create another version'
+              rule: has(self.replace) == has(oldSelf.replace) && (!has(self.replace) || self.replace == oldSelf.replace)
             - fieldPath: .basedOn
               message: basedOn is required with type Config or Hotfix, and not allowed with other types
               rule: (has(self.type) && self.type in ['Config', 'Hotfix']) == has(self.basedOn)
@@ -560,6 +573,10 @@ spec:
             - fieldPath: .requires
               message: 'requires is for other applications: add parts of this application to components'
               rule: '!has(self.requires) || !self.requires.exists(r, r.application == self.application)'
+            - fieldPath: .replace
+              message: 'volumes, snapshots, namespaces and CRDs are never replaced, because their data would be lost:
+                remove them from replace'
+              rule: '!has(self.replace) || self.replace.all(o, !o.matches(''^(CustomResourceDefinition|Namespace|PersistentVolume|PersistentVolumeClaim|VolumeSnapshot|VolumeSnapshotContent)/''))'
             - fieldPath: .components
               message: 'a release needs at least one chart: for external steps only, create a change with an activity'
               rule: '!has(self.components) || self.components.exists(c, has(c.chart))'

@@ -35,6 +35,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
+from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 
 HELM_NAME = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
 CHART_VERSION = (
@@ -234,6 +235,7 @@ _IMMUTABLE = (
     "train",
     "rollbackPlan",
     "requires",
+    "replace",
 )
 
 
@@ -270,6 +272,12 @@ class ReleaseSpec(Schema):
             "!has(self.requires) || !self.requires.exists(r, r.application == self.application)",
             "requires is for other applications: add parts of this application to components",
             "requires",
+        ),
+        Cel(
+            f"!has(self.replace) || self.replace.all(o, !o.matches('^({'|'.join(NEVER_REPLACED)})/'))",
+            "volumes, snapshots, namespaces and CRDs are never replaced, because their data would be lost: remove "
+            "them from replace",
+            "replace",
         ),
         Cel(
             "!has(self.components) || self.components.exists(c, has(c.chart))",
@@ -344,6 +352,11 @@ class ReleaseSpec(Schema):
         (),
         description="Other applications that must be running and verified in an environment before this release can "
         "enter.",
+    )
+    replace: Annotated[tuple[KindAndName, ...], Field(max_length=MAX_REPLACED, json_schema_extra=SET)] | None = Field(
+        None,
+        description="Objects, such as StatefulSet/payments-db, that may be deleted and created again where this "
+        "release changes an immutable field of them, and to roll it back. Part of the release digest.",
     )
     hold: Reason | None = Field(None, description="Prevents promotion to further environments.")
 

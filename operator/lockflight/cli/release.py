@@ -57,6 +57,13 @@ def release() -> None:
 )
 @click.option("--includes", metavar="HOTFIX", multiple=True, help="A hotfix that this release contains; repeat.")
 @click.option(
+    "--replace",
+    "replaceable",
+    multiple=True,
+    metavar="KIND/NAME",
+    help="An object that may be deleted and created again if an immutable field changes, such as StatefulSet/db.",
+)
+@click.option(
     "--requires",
     metavar="APPLICATION=RANGE",
     multiple=True,
@@ -124,6 +131,7 @@ def create(
     hotfix_of: str | None,
     includes: Sequence[str],
     requires: Sequence[str],
+    replaceable: Sequence[str],
     chart: str | None,
     chart_version: str | None,
     chart_repository: str | None,
@@ -180,6 +188,7 @@ def create(
             Origin(based_on, hotfix_of, tuple(includes)),
             scope(told_scope, from_git=from_git),
             requirements(requires),
+            replaceable,
         )
     except ValidationError as problem:
         raise click.UsageError(first_problem(problem)) from problem

@@ -322,6 +322,7 @@ def build(
     origin: Origin = _ALONE,
     scope: Sequence[ScopeItem] = (),
     requires: Sequence[Requirement] = (),
+    replaceable: Sequence[str] = (),
 ) -> ReleaseSpec:
     """Build the spec. ``origin`` determines the type of the release. Raises pydantic.ValidationError."""
     base = origin.config_of or origin.hotfix_of
@@ -332,6 +333,7 @@ def build(
         based_on=Ref(name=base) if base else None,
         includes=origin.includes,
         requires=tuple(requires),
+        replace=tuple(sorted(set(replaceable))) or None,
         source=source,
         environments=values,
         evidence=tuple(evidence),

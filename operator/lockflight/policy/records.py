@@ -56,6 +56,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
         "plan": status.plan.dump() if status.plan else None,
         "components": _dumped(status.components),
         "removes": list(removes),
+        "mayReplace": list(release.spec.replace or ()) if release else None,
         "verdicts": _verdicts(promotion),
         "change": _change_facts(change)
         if change is not None and status.change == change_name_in_stack(change, stack)

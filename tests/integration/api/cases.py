@@ -470,6 +470,15 @@ CASES = [
         instead={"spec.requires": [{"application": "ledger", "version": ">=1"}]},
         also=_UNHELD,
     ),
+    _fixed("Release", "replace", _RELEASE, instead={"spec.replace": ["Job/seed"]}, also=_UNHELD),
+    Case(
+        "Release",
+        "spec",
+        "volumes, snapshots, namespaces and CRDs are never replaced, because their data would be lost: remove them "
+        "from replace",
+        {"spec.replace": ["StatefulSet/db"]},
+        {"spec.replace": ["PersistentVolumeClaim/data-db-0"]},
+    ),
     Case(
         "Release",
         "spec",

@@ -58,6 +58,7 @@ def release_digest(release: Release, chart_digests: Mapping[str, str]) -> str:
             # Absent where there are none, so that such a release has the digest that it always had.
             **({"steps": steps} if (steps := _steps(release)) else {}),
             **({"data": data} if (data := _data(release)) else {}),
+            **({"replace": sorted(release.spec.replace)} if release.spec.replace else {}),
         }
     )
 

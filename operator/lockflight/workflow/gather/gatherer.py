@@ -58,6 +58,7 @@ from lockflight.workflow.gather.snapshot import (
     in_cluster,
     releases_in_production,
 )
+from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, plan_for, plan_from_history, planned_removal
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -398,6 +399,9 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
     if isinstance(plan, PlanProblem):
         return Gathered(replace(snapshot, plan=plan))
     data_labels = await read_data_classes(deps, target, plan.plan, fresh=read_again)
+    if snapshot.promotion.status.execution is None:
+        immutable = await find_immutable_changes(deps, release, plan, revisions, fresh=read_again)
+        snapshot = replace(snapshot, immutable=immutable)
     return Gathered(replace(snapshot, plan=plan.plan, data_labels=data_labels), plan)
 
 

@@ -35,6 +35,7 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.related_applications import verified_alongside
 from lockflight.workflow.helm.prepare import approve_component, limit_secrets, reclaim_fields
+from lockflight.workflow.helm.replace import replace_for_rollback, replace_for_upgrade
 from lockflight.workflow.helm.run import (
     Failure,
     PlannedRun,
@@ -276,6 +277,12 @@ async def _apply_component(
     action: HelmJob | Revision | str = target or await _upgrade_job(run, component)
     if isinstance(action, str):
         return HelmResult(HelmOutcome.FAILED, action)
+    if isinstance(action, HelmJob):
+        not_replaced = await replace_for_upgrade(run, component, action)
+    else:
+        not_replaced = await replace_for_rollback(run, component.helm_release, action.revision)
+    if not_replaced is not None:
+        return replace(not_replaced, message=run.helm_message(not_replaced))
     await run.fence()
     if run.drifted:
         await reclaim_fields(run.deps, run.namespace, component.helm_release, run.revisions, run.effective)

@@ -12,6 +12,7 @@ from lockflight.policy.records import rollback_entry
 from lockflight.policy.terms.plan import HelmStatus, Plan, Revision, short_digest
 from lockflight.workflow.audit import trail
 from lockflight.workflow.helm.prepare import reclaim_fields
+from lockflight.workflow.helm.replace import replace_for_rollback
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run, apply_options, succeeded
 from lockflight.workflow.promotion import external
 from lockflight.workflow.promotion.phases import finished_status, progress_conditions
@@ -87,7 +88,8 @@ def _choose_remediation(run: Run) -> Remediation:
     if any(row.authorized_at is not None for row in run.status.steps):
         # Helm cannot undo external steps, and half of a bundle must not be rolled back.
         return "Hold"
-    if not any(_made_by_this_promotion(run, r) for r in run.revisions):
+    has_replaced = any(component.replaced for component in run.status.components)
+    if not has_replaced and not any(_made_by_this_promotion(run, r) for r in run.revisions):
         return "None"
     if run.promotion.spec.action is Action.ROLLBACK:
         # After a failed rollback, a person decides.
@@ -140,7 +142,8 @@ async def _remediate_components(run: Run, remediation: Remediation) -> list[str]
 async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Revision) -> str | None:
     """Back out one component. Returns the problem, or None."""
     revisions = [r for r in run.revisions if r.helm_release == row.helm_release]
-    if not any(_made_by_this_promotion(run, r) for r in revisions):
+    has_applied = any(_made_by_this_promotion(run, r) for r in revisions)
+    if not has_applied and not row.replaced:
         # The promotion did not get to this component.
         return None
     if not last_revision.promotion_uid:
@@ -150,7 +153,7 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
             f"revision {last_revision.revision} of {row.helm_release} was not created by Lockflight and is left as "
             "it is"
         )
-    if last_revision.status is HelmStatus.DEPLOYED and not _made_by_this_promotion(run, last_revision):
+    if has_applied and last_revision.status is HelmStatus.DEPLOYED and not _made_by_this_promotion(run, last_revision):
         # Already rolled back.
         return None
     if row.previous_revision == 0 and not all(_made_by_this_promotion(run, r) for r in revisions):
@@ -166,7 +169,7 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
         await run.expect(row.helm_release, next_revision(run.revisions, row.helm_release))
         await reclaim_fields(run.deps, run.namespace, row.helm_release, run.revisions, run.effective)
         contents = run.contents_of(row.helm_release, row.previous_revision)
-        result = await helm.rollback(
+        result = await replace_for_rollback(run, row.helm_release, row.previous_revision) or await helm.rollback(
             run.namespace,
             row.helm_release,
             row.previous_revision,

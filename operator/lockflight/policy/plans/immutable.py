@@ -1,0 +1,210 @@
+"""Which objects of a plan are worth a dry run for immutable fields, and which of them may be replaced."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from lockflight.api.release import Release
+from lockflight.api.replacing import (
+    MAX_FIELD_LENGTH,
+    MAX_FIELDS,
+    NEVER_REPLACED,
+    ImmutableChange,
+    Replacement,
+)
+from lockflight.policy.plans.approved_objects import ApprovedObjects, Manifest, Objects, identity_of
+from lockflight.policy.plans.difference import join_names
+from lockflight.policy.plans.stand_ins import CHECKSUM
+from lockflight.policy.terms.placement import further_namespace
+from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
+
+_RBAC: Final = "rbac.authorization.k8s.io"
+_SELECTOR: Final = ("spec.selector",)
+_IMMUTABLE: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
+    ("", "ConfigMap"): (),
+    ("", "Secret"): ("type",),
+    ("", "ServiceAccount"): (),
+    ("admissionregistration.k8s.io", "MutatingWebhookConfiguration"): (),
+    ("admissionregistration.k8s.io", "ValidatingWebhookConfiguration"): (),
+    ("apiextensions.k8s.io", "CustomResourceDefinition"): ("spec.scope", "spec.names.kind"),
+    ("apps", "DaemonSet"): _SELECTOR,
+    ("apps", "Deployment"): _SELECTOR,
+    ("apps", "ReplicaSet"): _SELECTOR,
+    ("apps", "StatefulSet"): (*_SELECTOR, "spec.serviceName", "spec.podManagementPolicy", "spec.volumeClaimTemplates"),
+    ("autoscaling", "HorizontalPodAutoscaler"): (),
+    ("batch", "CronJob"): (),
+    ("networking.k8s.io", "Ingress"): (),
+    ("networking.k8s.io", "NetworkPolicy"): (),
+    ("policy", "PodDisruptionBudget"): (),
+    (_RBAC, "ClusterRole"): (),
+    (_RBAC, "ClusterRoleBinding"): ("roleRef",),
+    (_RBAC, "Role"): (),
+    (_RBAC, "RoleBinding"): ("roleRef",),
+}
+"""For the kinds that ordinary releases change: the only fields that can be immutable. In others, any can."""
+_ASSIGNED: Final[Mapping[str, tuple[str, ...]]] = {"PersistentVolumeClaim": ("volumeName", "storageClassName")}
+"""Fields of a spec that charts look up, so that a plan lacks them although they stay."""
+_NO_CONTENT: Final = frozenset({"apiVersion", "kind", "metadata", "status"})
+_ABSENT: Final = object()
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """An object as it would be applied, and its changed fields that may be immutable."""
+
+    obj: Manifest
+    fields: tuple[str, ...]
+
+
+def kind_and_name(obj: Manifest) -> str:
+    """The object as ``spec.replace`` names it."""
+    _, kind, name = identity_of(obj)
+    return f"{kind}/{name}"
+
+
+def revisions_in_place(revisions: Iterable[Revision], helm_release: str) -> tuple[Revision, ...]:
+    """The revisions whose objects may be live: the deployed one, and the last one if that came later."""
+    history = sorted((r for r in revisions if r.helm_release == helm_release), key=lambda r: r.revision)
+    deployed = [r for r in history if r.status is HelmStatus.DEPLOYED]
+    return tuple(dict.fromkeys((*deployed[-1:], *history[-1:])))
+
+
+def expected_objects(
+    objects: Objects, plan: ApprovedObjects, running: Objects, target: str, *, checksums: bool = True
+) -> Iterator[Manifest]:
+    """The rendered ``objects`` as Helm would apply them, without hooks.
+
+    What a rendering cannot know is taken from the ``running`` objects, because charts keep it with ``lookup``: values
+    that are random in the ``plan``, assigned ones and, without ``checksums``, annotations that depend on secret values.
+    """
+    first, second, before = (_by_identity(each, target) for each in (plan.planned, plan.planned_again, running))
+    for identity, obj in _by_identity(objects, target).items():
+        if identity in before:
+            settled = _settled(obj, first.get(identity), second.get(identity), before[identity], checksums=checksums)
+            yield _with_assigned(settled, before[identity])
+        else:
+            yield obj
+
+
+def candidates(expected: Iterable[Manifest], recorded: Sequence[Objects], target: str) -> tuple[Candidate, ...]:
+    """The objects that differ from one of the ``recorded`` revisions in fields that may be immutable."""
+    revisions = [_by_identity(objects, target) for objects in recorded]
+    found = []
+    for obj in expected:
+        identity = _identity(obj, target)
+        earlier = [revision[identity] for revision in revisions if identity in revision]
+        fields = dict.fromkeys(field for before in earlier for field in _changed_fields(before, obj))
+        if fields:
+            found.append(Candidate(obj, tuple(fields)))
+    return tuple(found)
+
+
+def allowed_replacements(
+    release: Release, revisions: Sequence[Revision], by_digest: Mapping[str, Release]
+) -> frozenset[str]:
+    """What a release may replace: what it names, and to return to it, what the releases since then named."""
+    digest, allowed = short_digest(release.status.digest or ""), set(release.spec.replace or ())
+    own = {
+        r.helm_release: r.revision for r in sorted(revisions, key=lambda r: r.revision) if r.release_digest == digest
+    }
+    for revision in revisions:
+        if revision.revision > own.get(revision.helm_release, revision.revision):
+            later = by_digest.get(revision.release_digest)
+            allowed.update((later.spec.replace if later is not None else None) or ())
+    return frozenset(allowed)
+
+
+def immutable_change(candidate: Candidate, refused: Sequence[str], allowed: Collection[str]) -> ImmutableChange:
+    """The result for an object whose update the API server refuses because of the ``refused`` fields."""
+    name = kind_and_name(candidate.obj)
+    # For some kinds, the API server only names the spec.
+    precise = [field for field in refused if field not in ("", "spec")] or candidate.fields
+    replacement = Replacement.ALLOWED if name in allowed else Replacement.NOT_ALLOWED
+    return ImmutableChange(
+        object=name,
+        fields=tuple(field[:MAX_FIELD_LENGTH] for field in precise[:MAX_FIELDS]),
+        replacement=Replacement.NEVER if candidate.obj.get("kind") in NEVER_REPLACED else replacement,
+    )
+
+
+def describe_obstacle(changes: Sequence[ImmutableChange]) -> str | None:
+    """Why the release cannot be deployed, and what to do; None if all of these objects may be replaced."""
+    never = [change for change in changes if change.replacement is Replacement.NEVER]
+    unnamed = [change for change in changes if change.replacement is Replacement.NOT_ALLOWED]
+    parts = []
+    if never:
+        parts.append(
+            f"the release changes immutable fields of {join_names(map(str, never), 5)}, which is never replaced, "
+            "because its data would be lost: create a release that keeps these fields"
+        )
+    if unnamed:
+        options = " ".join(f"--replace {change.object}" for change in changes if change not in never)
+        parts.append(
+            f"the release changes immutable fields of {join_names(map(str, unnamed), 5)}: create a release that keeps "
+            f"them, or one that may delete and create the objects again, with lockflight release create … {options}"
+        )
+    return "; ".join(parts) or None
+
+
+def _identity(obj: Manifest, target: str) -> tuple[str, ...]:
+    return *identity_of(obj), further_namespace(obj, target)
+
+
+def _by_identity(objects: Objects, target: str) -> dict[tuple[str, ...], Manifest]:
+    return {
+        _identity(obj, target): obj
+        for obj in objects
+        if (metadata := obj.get("metadata") or {}).get("name")
+        and "helm.sh/hook" not in (metadata.get("annotations") or {})
+    }
+
+
+def _settled(value: Any, first: Any, second: Any, running: Any, *, checksums: bool) -> Any:
+    """The value, with what is running wherever two renderings of it differ."""
+    if running is None or (first == second and checksums):
+        return value
+    if isinstance(value, Mapping):
+        return {
+            key: _member(running, key) or member
+            if not checksums and str(key).startswith(CHECKSUM)
+            else _settled(member, *(_member(each, key) for each in (first, second, running)), checksums=checksums)
+            for key, member in value.items()
+        }
+    if isinstance(value, list):
+        return [
+            _settled(member, *(_member(each, index) for each in (first, second, running)), checksums=checksums)
+            for index, member in enumerate(value)
+        ]
+    return value if first == second else running
+
+
+def _member(value: Any, key: str | int) -> Any:
+    if isinstance(value, list):
+        return value[key] if isinstance(key, int) and key < len(value) else None
+    return value.get(key) if isinstance(value, Mapping) else None
+
+
+def _with_assigned(obj: Manifest, running: Manifest) -> Manifest:
+    kept = {
+        field: value
+        for field in _ASSIGNED.get(str(obj.get("kind")), ())
+        if (value := _value(running, f"spec.{field}")) is not _ABSENT and _value(obj, f"spec.{field}") in (_ABSENT, "")
+    }
+    return {**obj, "spec": {**(obj.get("spec") or {}), **kept}} if kept else obj
+
+
+def _changed_fields(before: Manifest, after: Manifest) -> Iterator[str]:
+    group, kind, _ = identity_of(after)
+    paths: Iterable[str] | None = _IMMUTABLE.get((group, kind))
+    if paths is None or before.get("immutable") is True:
+        specs = [spec for obj in (before, after) if isinstance(spec := obj.get("spec"), Mapping)]
+        top = {*before, *after} - _NO_CONTENT - ({"spec"} if specs else set())
+        paths = sorted({*top, *(f"spec.{key}" for spec in specs for key in spec)})
+    return (path for path in paths if _value(before, path) != _value(after, path))
+
+
+def _value(obj: Manifest, path: str) -> object:
+    value: Any = obj
+    for key in path.split("."):
+        value = value.get(key) if isinstance(value, Mapping) else None
+    return _ABSENT if value is None else value

@@ -1,0 +1,78 @@
+"""How an object is deleted so that its volumes stay, and its pods where they can."""
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from lockflight.api.address import namespace_in
+from lockflight.policy.plans.approved_objects import Manifest, identity_of
+
+_POD_CONTROLLERS = (("apps", "Deployment"), ("apps", "DaemonSet"), ("apps", "ReplicaSet"))
+_WITH_DEPENDENTS = (("batch", "Job"), ("", "Service"))
+"""What these own holds no data, and no successor would adopt it."""
+
+
+def belongs_to(live: Manifest, helm_release: str, namespace: str) -> bool:
+    """Whether Helm counts the live object as part of the Helm release."""
+    annotations = _at(live, "metadata", "annotations")
+    owner = annotations.get("meta.helm.sh/release-name"), annotations.get("meta.helm.sh/release-namespace")
+    return owner == (helm_release, namespace_in(namespace))
+
+
+def orphans_dependents(live: Manifest, successor: Manifest) -> bool:
+    """Whether what the live object owns must outlive it.
+
+    A StatefulSet owns its claims if its retention policy says Delete, and a custom resource may own anything.
+    """
+    kind = identity_of(live)[:2]
+    if kind in _POD_CONTROLLERS:
+        return _selects(successor, _at(live, "spec", "template", "metadata", "labels"))
+    return kind not in _WITH_DEPENDENTS
+
+
+def pods_in_the_way(successor: Manifest, pods: Iterable[Manifest]) -> list[Manifest]:
+    """The orphaned pods of a StatefulSet that its successor could neither use nor create under the same name."""
+    group, kind, name = identity_of(successor)
+    if (group, kind) != ("apps", "StatefulSet"):
+        return []
+    return [
+        pod
+        for pod in pods
+        if re.fullmatch(rf"{re.escape(name)}-[0-9]+", pod["metadata"]["name"])
+        and "statefulset.kubernetes.io/pod-name" in _at(pod, "metadata", "labels")
+        and not any(owner.get("controller") for owner in pod["metadata"].get("ownerReferences") or ())
+        and not _fits(successor, pod)
+    ]
+
+
+def _fits(stateful_set: Manifest, pod: Manifest) -> bool:
+    """Whether the controller can adopt the pod. It would try in vain to add a volume to a running one."""
+    spec = _at(stateful_set, "spec")
+    mounted = {_at(volume, "persistentVolumeClaim").get("claimName") for volume in pod["spec"].get("volumes") or ()}
+    templates = (_at(template, "metadata").get("name") for template in spec.get("volumeClaimTemplates") or ())
+    return (
+        _selects(stateful_set, _at(pod, "metadata", "labels"))
+        and {f"{template}-{pod['metadata']['name']}" for template in templates} <= mounted
+        and (pod["spec"].get("subdomain") or "") == (spec.get("serviceName") or "")
+    )
+
+
+def _selects(workload: Manifest, labels: Mapping[str, Any]) -> bool:
+    selector = _at(workload, "spec", "selector")
+    return all(labels.get(key) == value for key, value in _at(selector, "matchLabels").items()) and all(
+        _holds(requirement, labels) for requirement in selector.get("matchExpressions") or ()
+    )
+
+
+def _holds(requirement: Mapping[str, Any], labels: Mapping[str, Any]) -> bool:
+    key, operator = str(requirement.get("key")), requirement.get("operator")
+    if operator in ("In", "NotIn"):
+        return (labels.get(key) in (requirement.get("values") or ())) == (operator == "In")
+    return (key in labels) == (operator == "Exists")
+
+
+def _at(obj: Mapping[str, Any], *path: str) -> Mapping[str, Any]:
+    for key in path:
+        member = obj.get(key)
+        obj = member if isinstance(member, Mapping) else {}
+    return obj

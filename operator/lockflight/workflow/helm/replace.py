@@ -1,0 +1,135 @@
+"""Before Helm applies: replace the objects that cannot be updated, as far as the release allows it.
+
+Each step starts from what is live, so another process can continue after a crash.
+"""
+
+from collections.abc import Collection, Sequence
+from datetime import datetime, timedelta
+from typing import Final
+
+from lockflight.api.common import format_duration
+from lockflight.api.promotion import ComponentStatus
+from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED
+from lockflight.policy.live.facts import has_pods
+from lockflight.policy.live.manifest_comparison import as_helm_applies
+from lockflight.policy.plans.approved_objects import ApprovedObjects, Manifest, Objects
+from lockflight.policy.plans.immutable import allowed_replacements, expected_objects, kind_and_name, revisions_in_place
+from lockflight.policy.plans.replacing import belongs_to, orphans_dependents, pods_in_the_way
+from lockflight.policy.terms.plan import PlannedComponent, deployer_user
+from lockflight.ports.errors import RefusedError
+from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
+from lockflight.workflow.helm.run import PlannedRun, Run
+
+_POLL: Final = timedelta(milliseconds=250)
+_POLL_SLOW: Final = timedelta(seconds=5)
+
+
+class _NotReplacedError(Exception):
+    """An object could not be replaced. The message contains no values."""
+
+
+async def replace_for_upgrade(run: PlannedRun, component: PlannedComponent, job: HelmJob) -> HelmResult | None:
+    """Make way for the approved objects. Returns the failure, if any. Raises PortError."""
+    helm_release = component.helm_release
+    allowed, in_place = _allowed(run, helm_release), revisions_in_place(run.revisions, helm_release)
+    if not allowed or not in_place:
+        return None
+    running = await run.deps.helm.recorded(run.namespace, helm_release, in_place[0].revision)
+    plan = run.planned.approved[component.name].of(job.revision)
+    expected = tuple(
+        expected_objects(job.approved.planned, plan, running.objects if running is not None else (), run.namespace)
+    )
+    return await _replace_all(run, helm_release, expected, allowed)
+
+
+async def replace_for_rollback(run: Run, helm_release: str, revision: int) -> HelmResult | None:
+    """Make way for the objects of an earlier revision. Returns the failure, if any. Raises PortError."""
+    allowed = _allowed(run, helm_release)
+    recorded = await run.deps.helm.recorded(run.namespace, helm_release, revision) if allowed else None
+    if recorded is None or run.contents_of(helm_release, revision) not in ("", recorded.contents):
+        # Helm refuses a revision that is missing or was edited.
+        return None
+    expected = tuple(expected_objects(recorded.objects, ApprovedObjects(), (), run.namespace))
+    return await _replace_all(run, helm_release, expected, allowed)
+
+
+def _allowed(run: Run, helm_release: str) -> frozenset[str]:
+    begun = frozenset(_component(run, helm_release).replaced)
+    if run.release is None:
+        return begun
+    releases = run.deps.store.siblings(run.release.metadata.namespace, run.application)
+    return begun | allowed_replacements(run.release, run.revisions, releases.by_digest)
+
+
+def _component(run: Run, helm_release: str) -> ComponentStatus:
+    return next(component for component in run.status.components if component.helm_release == helm_release)
+
+
+async def _replace_all(run: Run, helm_release: str, objects: Objects, allowed: Collection[str]) -> HelmResult | None:
+    deadline = run.deps.clock.now() + run.timeout
+    for obj in objects:
+        name = kind_and_name(obj)
+        if name not in allowed or obj.get("kind") in NEVER_REPLACED:
+            continue
+        try:
+            await _replace(run, helm_release, as_helm_applies(obj, helm_release, run.namespace), deadline)
+        except _NotReplacedError as error:
+            message = f"could not replace {name}: {error}"
+            return HelmResult(HelmOutcome.FAILED, message, summary=message)
+        except RefusedError as error:
+            summary = f"could not replace {name}: the API server refused a request of {deployer_user(run.namespace)}"
+            return HelmResult(HelmOutcome.FAILED, f"could not replace {name}: {error}", summary=summary)
+    return None
+
+
+async def _replace(run: Run, helm_release: str, obj: Manifest, deadline: datetime) -> None:
+    target, name = run.deps.target, kind_and_name(obj)
+    before = _component(run, helm_release).replaced
+    refusal = await target.refused_update(run.namespace, obj)
+    if refusal is not None:
+        if not belongs_to(refusal.live, helm_release, run.namespace):
+            msg = f"it does not belong to Helm release {helm_release}: rename it in the chart"
+            raise _NotReplacedError(msg)
+        if name not in before:
+            await _record(run, helm_release, (*before, name))
+        try:
+            await _delete(run, refusal.live, deadline, orphan=orphans_dependents(refusal.live, obj))
+        except RefusedError:
+            await _record(run, helm_release, before)
+            raise
+    elif name not in before:
+        return
+    if not has_pods(obj):
+        # Hooks may need it, and the chart may look up its passwords there. Workloads wait for the hooks.
+        await run.fence()
+        await target.apply_object(run.namespace, obj)
+    elif obj.get("kind") == "StatefulSet":
+        for pod in pods_in_the_way(obj, (await target.live(run.namespace, (), pods=True)).pods):
+            await _delete(run, {**pod, "apiVersion": "v1", "kind": "Pod"}, deadline, orphan=False)
+
+
+async def _record(run: Run, helm_release: str, replaced: Sequence[str]) -> None:
+    """Write what is about to be deleted, so that a failure is backed out even if Helm never starts."""
+    components = tuple(
+        component.with_fields(replaced=tuple(replaced[-MAX_REPLACED:]))
+        if component.helm_release == helm_release
+        else component
+        for component in run.status.components
+    )
+    await run.save(run.status.with_fields(components=components))
+
+
+async def _delete(run: Run, live: Manifest, deadline: datetime, *, orphan: bool) -> None:
+    """Delete exactly this object, and wait until it is gone."""
+    pause = _POLL
+    await run.fence()
+    while not await run.deps.target.delete_object(run.namespace, live, orphan=orphan):
+        if run.deps.clock.now() >= deadline:
+            msg = (
+                f"{kind_and_name(live)} was still being deleted after {format_duration(run.timeout)}: "
+                "check its finalizers"
+            )
+            raise _NotReplacedError(msg)
+        await run.deps.clock.sleep(pause)
+        pause = min(pause * 1.5, _POLL_SLOW)
+        await run.fence()

@@ -1,0 +1,115 @@
+"""Find the objects of a plan that cannot be updated, by dry runs as the deployer."""
+
+import asyncio
+from collections.abc import Sequence
+from datetime import timedelta
+from typing import Final
+
+import structlog
+
+from lockflight.api.release import Release
+from lockflight.api.replacing import MAX_REPLACED, ImmutableChange, Replacement
+from lockflight.policy.live.manifest_comparison import as_helm_applies
+from lockflight.policy.plans.approved_objects import PackedApproval, identity_of
+from lockflight.policy.plans.immutable import (
+    Candidate,
+    allowed_replacements,
+    candidates,
+    expected_objects,
+    immutable_change,
+    revisions_in_place,
+)
+from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, restore_secrets
+from lockflight.policy.terms.plan import PlannedComponent, Revision
+from lockflight.ports.errors import PortError
+from lockflight.ports.helm import Recorded
+from lockflight.workflow.plans.rendering import redact
+from lockflight.workflow.runtime.caches import ImmutableCheck, Planned
+from lockflight.workflow.runtime.deps import Deps
+
+log = structlog.get_logger()
+_CACHE_FOR: Final = timedelta(seconds=30)
+"""How long the answer of a dry run is used, because somebody may delete the object meanwhile."""
+
+
+async def find_immutable_changes(
+    deps: Deps, release: Release, planned: Planned, revisions: Sequence[Revision], *, fresh: bool
+) -> tuple[ImmutableChange, ...]:
+    """The objects that would have to be replaced, first those that may not be.
+
+    An object is not reported if the API server does not answer, or refuses it for another reason.
+    """
+    found = await asyncio.gather(
+        *(
+            _check_component(deps, release, planned, component, revisions, fresh=fresh)
+            for component in planned.plan.components
+            if component.name in planned.approved
+        )
+    )
+    changes = (change for of_component in found for change in of_component)
+    return tuple(sorted(changes, key=lambda change: change.replacement is Replacement.ALLOWED))[:MAX_REPLACED]
+
+
+async def _check_component(
+    deps: Deps,
+    release: Release,
+    planned: Planned,
+    component: PlannedComponent,
+    revisions: Sequence[Revision],
+    *,
+    fresh: bool,
+) -> tuple[ImmutableChange, ...]:
+    in_place, now = revisions_in_place(revisions, component.helm_release), deps.clock.now()
+    if not in_place:
+        return ()
+    last = planned.immutable_checks.get(component.name)
+    if last is not None and last.revisions == in_place and (last.until is None or (not fresh and now < last.until)):
+        return last.changes
+    namespace, approval = planned.plan.namespace, planned.approved[component.name]
+    try:
+        recorded = [await deps.revision_cache.recorded(deps.helm, namespace, revision) for revision in in_place]
+        suspects = await asyncio.to_thread(
+            _candidates, approval, planned.stand_ins, [r for r in recorded if r], namespace
+        )
+    except (PortError, SecretsRepeatedError):
+        # The gates report storage that cannot be read, and the deployment such a chart.
+        return ()
+    releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
+    allowed = allowed_replacements(release, revisions, releases.by_digest)
+    results = await asyncio.gather(*(_dry_run(deps, planned, component, suspect, allowed) for suspect in suspects))
+    changes = tuple(change for change in results if change is not None)
+    planned.immutable_checks[component.name] = ImmutableCheck(in_place, changes, now + _CACHE_FOR if suspects else None)
+    return changes
+
+
+def _candidates(
+    approval: PackedApproval, stand_ins: StandIns, recorded: Sequence[Recorded], target: str
+) -> tuple[Candidate, ...]:
+    if not recorded:
+        return ()
+    upgrade = approval.of(2)
+    objects = restore_secrets(upgrade.planned, stand_ins)
+    expected = expected_objects(objects, upgrade, recorded[0].objects, target, checksums=not stand_ins)
+    found = candidates(expected, [revision.objects for revision in recorded], target)
+    if not found or approval.install == approval.upgrade:
+        return found
+    # A name that contains the number of the revision is a new one each time.
+    lasting = set(map(identity_of, approval.of(1).planned))
+    return tuple(candidate for candidate in found if identity_of(candidate.obj) in lasting)
+
+
+async def _dry_run(
+    deps: Deps, planned: Planned, component: PlannedComponent, candidate: Candidate, allowed: frozenset[str]
+) -> ImmutableChange | None:
+    namespace = planned.plan.namespace
+    obj = as_helm_applies(candidate.obj, component.helm_release, namespace)
+    try:
+        refusal = await deps.target.refused_update(namespace, obj)
+    except PortError as error:
+        # The message may quote secret values.
+        log.info("a dry run failed", namespace=namespace, kind=obj.get("kind"), error=type(error).__name__)
+        return None
+    if refusal is None:
+        return None
+    change = immutable_change(candidate, refusal.fields, allowed)
+    return change.with_fields(fields=tuple(redact(field, planned.secrets) for field in change.fields))
