@@ -176,7 +176,7 @@ class FakeHelm:
         kept = [k for (where, _), history in self._kept.items() if where == namespace for k in history]
         jobs = [k.job for k in kept if k.revision.status is HelmStatus.DEPLOYED and k.job is not None]
         objects = [obj for job in jobs for obj in self._applied(job)]
-        return {ref_of(obj): self.mutate(obj) for obj in objects}
+        return {ref_of(obj, namespace): self.mutate(obj) for obj in objects}
 
     async def recorded(self, namespace: str, helm_release: str, revision: int) -> Recorded | None:
         self.looked_up.append((namespace, helm_release, revision))

@@ -110,3 +110,28 @@ async def test_concurrent_reads_keep_each_others_cache(fake: FakeWorld) -> None:
 
     fake.cluster.rbac = slow  # type: ignore[method-assign]
     assert set(await read_access_holders(deps, {"a": "old", "b": "new"}, fresh=False)) == {"a", "b"}
+
+
+async def test_an_account_that_a_chart_binds_without_a_namespace_is_the_releases_own(fake: FakeWorld) -> None:
+    bound(fake, "of-the-chart", "edit")
+    fake.cluster.rbacs[HERE, "RoleBinding", "of-the-chart"]["subjects"] = [{"kind": "ServiceAccount", "name": "app"}]
+    assert await fake.gate(await waiting(fake), "AccessLadder") == "Passed"
+
+
+@pytest.mark.parametrize(
+    ("allowed", "by_wildcard", "reason"),
+    [(True, True, "Passed"), (True, False, "OperationsMayRelease"), (False, True, "OperationsMayRelease")],
+)
+async def test_only_an_allowed_wildcard_of_an_add_on_does_not_count_as_a_right_to_release(
+    fake: FakeWorld, *, allowed: bool, by_wildcard: bool, reason: str
+) -> None:
+    account = {"kind": "ServiceAccount", "name": "controller", "namespace": "payments-integration"}
+    await fake.edit(
+        "Environment", "production", access=[{"level": "View", "purpose": "Operations", "subjects": [account]}]
+    )
+    await fake.edit("Environment", "integration", target={"wildcardRoles": [f"{'Cluster' * allowed}Role/controller"]})
+    user = "system:serviceaccount:payments-integration:controller"
+    fake.cluster.releasers.add(user)
+    if by_wildcard:
+        fake.cluster.wildcards.add(user)
+    assert await fake.gate(await waiting(fake), "AccessLadder") == reason

@@ -297,6 +297,7 @@ ACCESS_REFUSED_TO_APPROVER = "AccessRefusedToApprover"
 # Reasons of plans that cannot be made
 CLUSTER_SCOPED = "ClusterScoped"
 NAMESPACE_NOT_ALLOWED = "NamespaceNotAllowed"
+WILDCARD_ROLE = "WildcardRole"
 HELM_STORAGE_SECRET = "HelmStorageSecret"  # noqa: S105
 DEPENDS_ON_SECRET = "DependsOnSecret"  # noqa: S105
 SECRETS_NOT_READ = "SecretsNotRead"

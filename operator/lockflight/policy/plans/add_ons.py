@@ -143,4 +143,4 @@ def wildcard_problem(objects: Sequence[Manifest], component: str, cluster: Clust
         "impersonate: disable them in the chart's values. If the application is a cluster add-on, the platform team "
         f"can allow them in the environment: spec.target.wildcardRoles: [{', '.join(refused)}]"
     )
-    return PlanProblem(reasons.CLUSTER_SCOPED, message, final=True)
+    return PlanProblem(reasons.WILDCARD_ROLE, message, final=True)

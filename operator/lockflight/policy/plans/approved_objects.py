@@ -8,12 +8,13 @@ import json
 import zlib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.same_text import is_same_text
 from lockflight.policy.terms.numbers import is_same_number
+from lockflight.policy.terms.placement import further_namespace
 
 Manifest = Mapping[str, Any]
 Objects = Sequence[Manifest]
@@ -53,11 +54,21 @@ class ApprovedObjects:
 
         ``revision`` is the one that Helm creates. Charts may use its number, such as in the name of a Job.
         """
+        planned, again, found = (_by_namespace(part, namespace) for part in (self.planned, self.planned_again, applied))
+        for place, objects in found.items():
+            if place and place not in planned:
+                return f"{_describe(objects[0])} is in another namespace"
+        for place in sorted({"", *planned}):
+            approved = replace(self, planned=planned[place], planned_again=again[place])
+            difference = approved._difference_in_namespace(found[place], revision)  # noqa: SLF001
+            if difference is not None:
+                return f"{difference} (in namespace {place})" if place else difference
+        return None
+
+    def _difference_in_namespace(self, applied: Objects, revision: int) -> str | None:
         approved = _pairs(self.planned, self.planned_again)
         missing, unknown = set(approved), []
         for obj in applied:
-            if (obj.get("metadata") or {}).get("namespace") not in (None, "", namespace):
-                return f"{_describe(obj)} is in another namespace"
             identity = identity_of(obj)
             if identity not in approved:
                 unknown.append(obj)
@@ -220,6 +231,14 @@ def random_names(planned: Objects, again: Objects) -> tuple[str, ...]:
         for obj, same_obj in pairs
     )
     return tuple(sorted(map("/".join, found)))
+
+
+def _by_namespace(objects: Iterable[Manifest], target: str) -> defaultdict[str, list[Manifest]]:
+    """The objects by further namespace; those of the namespace ``target`` have the empty name."""
+    result: defaultdict[str, list[Manifest]] = defaultdict(list)
+    for obj in objects:
+        result[further_namespace(obj, target)].append(obj)
+    return result
 
 
 def _pairs(planned: Objects, again: Objects) -> Mapping[_Identity, Sequence[Pair]]:

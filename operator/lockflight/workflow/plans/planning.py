@@ -9,6 +9,8 @@ from datetime import timedelta
 from typing import Any, Final
 
 from lockflight.api import reasons
+from lockflight.api.address import address_of, cluster_of
+from lockflight.api.common import STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.api.release import ChartComponent, Release
 from lockflight.policy.environments.revisions import newest_revision, removal_plan, revision_is_verified
@@ -117,6 +119,9 @@ async def _make_plan(
             "secrets": sorted(s.name for s in sources if s.secret),
             "target": [stack, name, environment.spec.tier.value, target],
             "clusterResources": sorted(cluster.allowed),
+            "furtherNamespaces": {name: list(resources) for name, resources in cluster.further_namespaces.items()},
+            "owners": cluster.owners,
+            "wildcardRoles": sorted(cluster.wildcard_roles),
             "capabilities": await deps.helm.capabilities_digest(target),
             "rules": rules_of(effective),
             "images": sorted(kept),
@@ -228,8 +233,17 @@ async def _make_plan(
 
 
 async def _cluster_scope(deps: Deps, environment: Environment, target: str) -> ClusterScope:
-    """What decides whether charts may contain a cluster-scoped object. Raises PortError."""
-    return ClusterScope(frozenset(environment.cluster_resources), await deps.helm.cluster_kinds(target))
+    """What decides whether charts may contain an object beyond their namespace. Raises PortError."""
+    further = {namespace.name: namespace.resources for namespace in environment.further_namespaces}
+    owners = {deps.options.root_namespace: "Lockflight"}
+    for name in further:
+        namespace = deps.store.namespace(address_of(cluster_of(target), name))
+        if namespace is not None and STACK_LABEL in namespace.labels:
+            owners[name] = f"stack {namespace.labels[STACK_LABEL]}"
+    kinds = await deps.helm.cluster_kinds(target)
+    return ClusterScope(
+        frozenset(environment.cluster_resources), kinds, further, owners, frozenset(environment.wildcard_roles)
+    )
 
 
 def _resolved_chart_digests(release: Release) -> dict[str, str]:
@@ -342,7 +356,7 @@ async def plan_from_history(
             return None
         components.append(planned)
         values.append(recorded.values)
-        data += data_uses(part.name, recorded.objects)
+        data += data_uses(part.name, recorded.objects, target)
     plan = build_plan(
         stack=environment.metadata.namespace,
         environment=environment.metadata.name,
