@@ -1013,6 +1013,11 @@ spec:
                 items:
                   description: What would be deployed to one environment.
                   properties:
+                    allChanges:
+                      description: 'If changes leaves something out: all changes with their complete values, as JSON,
+                        compressed with gzip and encoded in Base64. lockflight diff shows them.'
+                      maxLength: 655360
+                      type: string
                     base:
                       description: Digest of what is running there. Not part of the approval.
                       maxLength: 71

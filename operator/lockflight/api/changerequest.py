@@ -399,6 +399,10 @@ class FieldChange(Schema):
     )
 
 
+MAX_ALL_CHANGES = 640 * 1024
+"""Characters of ``allChanges`` in all plans of a change together. By default, etcd stores objects of up to 1.5 MiB."""
+
+
 class ChangePlan(Schema):
     """What would be deployed to one environment."""
 
@@ -414,6 +418,11 @@ class ChangePlan(Schema):
         (), description="Objects and fields that would change, compared with the revision in Helm's storage."
     )
     more_changes: int | None = Field(None, description="Number of changes not listed. Absent if the comparison failed.")
+    all_changes: Annotated[str, Field(max_length=MAX_ALL_CHANGES)] | None = Field(
+        None,
+        description="If changes leaves something out: all changes with their complete values, as JSON, compressed with "
+        "gzip and encoded in Base64. lockflight diff shows them.",
+    )
     changes_problem: Annotated[str, Field(max_length=512)] | None = Field(
         None, description="Why the comparison failed."
     )

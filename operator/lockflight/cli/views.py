@@ -20,6 +20,7 @@ from lockflight.insight.views import change as change_view
 from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.board import Stack, by_name, stacks
 from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
+from lockflight.policy.plans.whole_difference import WholeDifference
 
 
 @click.command(cls=Command)
@@ -178,14 +179,14 @@ def _show_gates(title: str, rows: Sequence[promotion_view.GateView]) -> None:
 def diff(app: App, change: str) -> None:
     """Show exactly what a change would modify. This is what gets approved.
 
-    Lists the objects and fields that would change in each environment, with current and new values. Values of
-    Secrets are never shown.
+    Lists the objects and fields that would change in each environment, with current and new values, also
+    those that other commands and the web pages leave out. Values of Secrets are never shown.
     """
     change_diff = read_change_diff(app, get(app, ChangeRequest, change))
     if app.as_data:
         output.show_data(app, change_diff.dump())
     else:
-        show_change_diff(change_diff, zone_of_stack(app))
+        show_change_diff(change_diff, zone_of_stack(app), whole=True)
 
 
 def read_change_diff(app: App, change: ChangeRequest) -> ChangeDiff:
@@ -204,32 +205,35 @@ def _maybe_release(app: App, change: ChangeRequest) -> Release | None:
         return None
 
 
-def show_change_diff(change_diff: ChangeDiff, zone: ZoneInfo | None) -> None:
-    """Print the differences as text, with times in ``zone``."""
+def show_change_diff(change_diff: ChangeDiff, zone: ZoneInfo | None, *, whole: bool = False) -> None:
+    """Print the differences as text, with times in ``zone``. Unless ``whole``, a large difference is cut."""
     output.heading(change_view.title(change_diff.change))
     output.facts(change_view.facts(change_diff, zone))
     for row in change_diff.environments:
         click.echo()
-        _show_environment(row, change_diff.change)
+        _show_environment(row, change_diff.change, whole=whole)
     click.echo()
     output.heading(change_view.approvals_title(change_diff.change))
     for text in change_view.approvals(change_diff):
         output.line(text, 2)
 
 
-def _show_environment(row: EnvironmentDiff, change: ChangeRequest) -> None:
+def _show_environment(row: EnvironmentDiff, change: ChangeRequest, *, whole: bool) -> None:
     output.heading(change_view.environment_title(row, change))
     if row.summary:
         output.line(row.summary, 2)
     if row.changes is not None and change.spec.activity is None:
-        _show_fields(row.changes)
+        _show_fields(row.changes, change, change_view.whole_difference(row.changes) if whole else None)
     if row.secrets:
         output.line(row.secrets, 2)
 
 
-def _show_fields(plan: ChangePlan) -> None:
-    rows = change_view.field_rows(plan)
-    if rows:
-        output.show_table(output.table(change_view.FIELD_HEADERS, rows))
-    for text in change_view.field_notes(plan):
+def _show_fields(plan: ChangePlan, change: ChangeRequest, whole: WholeDifference | None) -> None:
+    if whole is not None:
+        # A table would break long paths and values.
+        for depth, text in change_view.whole_lines(whole.changes):
+            output.line(text, 2 + 2 * depth)
+    elif plan.changes:
+        output.show_table(output.table(change_view.FIELD_HEADERS, change_view.field_rows(plan)))
+    for text in change_view.field_notes(plan, change) if whole is None else change_view.whole_notes(whole):
         output.line(text, 2)

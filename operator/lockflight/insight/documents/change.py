@@ -26,6 +26,7 @@ from lockflight.insight.documents.model import (
     verification,
     without_commands,
 )
+from lockflight.insight.views.change import diff_command
 
 
 def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | None = None) -> Document:
@@ -188,8 +189,10 @@ def _fields(change: ChangeRequest) -> tuple[Block, ...]:
             (plan.environment, row.object, row.field, row.old, row.new if row.how == "Changed" else row.how.lower())
             for row in plan.changes
         ]
-        if plan.more_changes:
-            rows.append((plan.environment, f"and {plan.more_changes} more", None, None, None))
+        if plan.more_changes or plan.all_changes:
+            left_out = f"and {plan.more_changes} more" if plan.more_changes else "long values are cut"
+            command = f"to see all: {diff_command(change)}" if plan.all_changes else None
+            rows.append((plan.environment, left_out, command, None, None))
     return (table(("Environment", "Object", "Field", "Before", "After"), rows, ""),) if rows else ()
 
 

@@ -181,7 +181,7 @@ def dump_item(change: ChangeRequest, zone: ZoneInfo) -> dict[str, object]:
         "risk": status.risk.dump() if status.risk else None,
         "approvals": status.approvals_summary,
         "planDigest": status.plan_digest,
-        "plans": [plan.dump() for plan in status.plans],
+        "plans": [plan.with_fields(all_changes=None).dump() for plan in status.plans],
         "schedule": spec.schedule.dump() if spec.schedule else None,
         "conflicts": [row.dump() for row in status.conflicts],
         "nextFreeSlot": status.next_free_slot.dump() if status.next_free_slot else None,

@@ -1,8 +1,9 @@
 """A change for its approvers: what it would modify, why, how it can be rolled back, and all decisions so far."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
+from itertools import groupby
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
@@ -12,6 +13,7 @@ from lockflight.api.release import Release
 from lockflight.insight.views.wording import Fact, one_line, short, when
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes.bulk import with_all_targets
+from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS
 
 
@@ -242,6 +244,7 @@ def _impact(change: ChangeRequest) -> Iterator[Fact]:
 # What it would modify
 
 FIELD_HEADERS = ("object", "field", "running", "planned")
+_RANDOM_NOTE = "Fields marked (differs each time) get a new value every time the chart is rendered."
 
 
 def environment_title(row: EnvironmentDiff, change: ChangeRequest) -> str:
@@ -262,16 +265,69 @@ def field_rows(plan: ChangePlan) -> list[tuple[str, str, str, str]]:
     return [_field_row(row) for row in plan.changes]
 
 
-def field_notes(plan: ChangePlan) -> Iterator[str]:
-    """What the table of fields does not show."""
+def diff_command(change: ChangeRequest) -> str:
+    """The command that shows the whole difference."""
+    return f"lockflight -n {change.metadata.namespace} diff {change.metadata.name}"
+
+
+def field_notes(plan: ChangePlan, change: ChangeRequest | None = None) -> Iterator[str]:
+    """What the table of fields does not show, and how to see it."""
+    command = diff_command(change) if change is not None else "lockflight diff"
     if plan.more_changes is None:
         yield f"The fields cannot be compared: {plan.changes_problem or 'the operator has not done so yet'}"
     elif not plan.changes:
         yield "No object changes."
+    elif plan.all_changes:
+        left_out = f"and {plan.more_changes} more" if plan.more_changes else "Long values are cut"
+        yield f"{left_out}: to see the whole difference, run {command}"
     elif plan.more_changes:
         yield f"and {plan.more_changes} more, which are not stored in the change's status"
     if any(row.random for row in plan.changes):
-        yield "Fields marked (differs each time) get a new value every time the chart is rendered."
+        yield _RANDOM_NOTE
+
+
+def whole_difference(plan: ChangePlan | None) -> WholeDifference | None:
+    """All changes of a plan; None if the table of fields has them all, or if they are not stored."""
+    return unpack(plan.all_changes) if plan is not None and plan.all_changes else None
+
+
+def whole_lines(changes: Iterable[WholeChange]) -> Iterator[tuple[int, str]]:
+    """The changes by object, as lines with their depth. Nothing is cut."""
+    for name, of_object in groupby(changes, key=lambda change: change.object):
+        first, *others = of_object
+        if first.how != "Changed":
+            yield from ((0, f"{name}: {change.how.lower()}") for change in (first, *others))
+            continue
+        yield 0, name
+        for change in (first, *others):
+            yield from _whole_field(change)
+
+
+def _whole_field(change: WholeChange) -> Iterator[tuple[int, str]]:
+    values = [text for text in (change.old, change.new) if text is not None]
+    if not values:
+        yield 1, change.field or change.how.lower()
+    elif not change.lines and not any("\n" in text for text in values):
+        old, new = ("(none)" if text is None else text for text in (change.old, change.new))
+        yield 1, f"{change.field}: {old} -> {new}"
+    else:
+        sides = ((sign, text) for sign, text in (("-", change.old), ("+", change.new)) if text is not None)
+        yield 1, f"{change.field}:"
+        lines = change.lines or (f"{sign}{line}" for sign, text in sides for line in text.splitlines())
+        yield from ((2, line) for line in lines)
+
+
+def whole_notes(difference: WholeDifference) -> Iterator[str]:
+    """What even the whole difference does not show."""
+    left_out = {"Excerpts": "long values are cut", "Fields": "values are left out"}.get(difference.detail)
+    if left_out is not None:
+        more = f", and so are {difference.more} more changes" if difference.more else ""
+        yield (
+            f"The difference is too large for one change, so {left_out}{more}: to see everything, raise one change "
+            "per environment, or split the release into smaller steps."
+        )
+    if any(change.random for change in difference.changes):
+        yield _RANDOM_NOTE
 
 
 def _field_row(row: FieldChange) -> tuple[str, str, str, str]:
@@ -302,6 +358,16 @@ def approvals(change_diff: ChangeDiff) -> Iterator[str]:
     tally = replace(ballot, entries=own, void={}, valid_for=None, closes=None).count(ASSUMED_RIGHTS)
     for ignored in tally.ignored:
         yield f"does not count: {ignored}"
+
+
+def _dump_changes(plan: ChangePlan | None) -> Mapping[str, object]:
+    whole = whole_difference(plan)
+    if whole is not None:
+        changes = [change.dump() for change in whole.changes]
+        return {"changes": changes, "moreChanges": whole.more, "detail": whole.detail}
+    if plan is None:
+        return {"changes": [], "moreChanges": None}
+    return {"changes": [change.dump() for change in plan.changes], "moreChanges": plan.more_changes}
 
 
 def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
@@ -336,8 +402,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
                 "name": row.name,
                 "planDigest": row.digest,
                 "summary": row.summary,
-                "changes": [each.dump() for each in row.changes.changes] if row.changes else [],
-                "moreChanges": row.changes.more_changes if row.changes else None,
+                **_dump_changes(row.changes),
                 "running": row.running.dump() if row.running else None,
                 "runningPlan": row.running_plan.dump() if row.running_plan else None,
                 "planned": row.planned.dump() if row.planned else None,

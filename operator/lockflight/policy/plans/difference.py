@@ -14,6 +14,7 @@ from lockflight.api.standardchange import VersionBump
 from lockflight.policy.plans.footprint import VERSION_LABELS, hooks_of
 from lockflight.policy.plans.hooks import is_hook, name_of, names_when_rendered_again, renamed_hooks, with_name
 from lockflight.policy.plans.stand_ins import CHECKSUM
+from lockflight.policy.plans.whole_difference import MAX_EXCERPT, WholeChange, shortened
 from lockflight.policy.terms.digests import child_path, shorten_path
 from lockflight.policy.terms.placement import qualified_name
 from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, Revision
@@ -300,8 +301,6 @@ def changed_objects(old_footprint: Footprint | None, becomes: Footprint | None) 
 MASKED: Final = "(secret)"
 RANDOM: Final = "(differs each time)"
 
-_LONGEST: Final = 200
-"""Characters of a value, of a field's path and of an object's name that are shown."""
 _FIRST: Final = ("Deployment", "StatefulSet", "DaemonSet", "CronJob", "Job", "Pod")
 _EACH: Final = 8
 """Fields of one object that are shown before the rest of another."""
@@ -322,6 +321,13 @@ class LimitedChanges:
 def field_changes(
     running: Objects, planned: Objects, new_again: Objects | None, hide: Hide, target: str = ""
 ) -> Iterator[FieldChange]:
+    """The same as ``whole_changes``, with long values cut."""
+    return map(shortened, whole_changes(running, planned, new_again, hide, target))
+
+
+def whole_changes(
+    running: Objects, planned: Objects, new_again: Objects | None, hide: Hide, target: str = ""
+) -> Iterator[WholeChange]:
     """Every field that differs between ``running`` and ``planned`` objects of a release in the namespace ``target``.
 
     ``new_again`` is a second rendering of the plan, to detect random fields. ``hide`` masks values of Secrets in a
@@ -331,12 +337,12 @@ def field_changes(
     old, new = _by_identity(running, target), _by_identity(planned, target)
     rendered_again = new if new_again is None else _by_identity(new_again, target)
     for key in sorted(old.keys() | new.keys(), key=_order):
-        name = _cut(f"{key[1]} {key[2]}")
+        name = f"{key[1]} {key[2]}"
         if key not in new:
-            yield FieldChange(object=name, how="Removed")
+            yield WholeChange(object=name, how="Removed")
             continue
         if key not in old:
-            yield FieldChange(object=name, how="Added")
+            yield WholeChange(object=name, how="Added")
             continue
         yield from _of_object(
             name, old[key], new[key], rendered_again.get(key, {}), secret=key[1] == "Secret", hide=hide
@@ -378,7 +384,7 @@ def fields_of(obj: Mapping[str, Any]) -> dict[str, Any]:
 
 def _of_object(
     name: str, old: Fields, new: Fields, other: Fields, *, secret: bool, hide: Hide
-) -> Iterator[FieldChange]:
+) -> Iterator[WholeChange]:
     for path in sorted(old.keys() | new.keys()):
         before, after = old.get(path, _ABSENT), new.get(path, _ABSENT)
         random = _json(after) != _json(other.get(path, _ABSENT))
@@ -389,10 +395,10 @@ def _of_object(
         elif secret and path.partition(".")[0].partition("[")[0] in ("data", "stringData"):
             texts = (None if before is _ABSENT else MASKED, None if after is _ABSENT else MASKED)
         else:
-            texts = _excerpts(*(None if value is _ABSENT else hide(_value_text(value)) for value in (before, after)))
-        yield FieldChange(
-            object=name, how="Changed", field=_cut(path), old=texts[0], new=texts[1], random=True if random else None
-        )
+            old_text, new_text = (None if value is _ABSENT else hide(_value_text(value)) for value in (before, after))
+            is_hidden = old_text == new_text and len(old_text or "") > MAX_EXCERPT
+            texts = (MASKED, MASKED) if is_hidden else (old_text, new_text)
+        yield WholeChange(object=name, how="Changed", field=path, old=texts[0], new=texts[1], random=random)
 
 
 def _by_identity(objects: Objects, target: str) -> dict[tuple[str, str, str], Fields]:
@@ -438,19 +444,3 @@ def _json(value: Any) -> str:
 
 def _value_text(value: Any) -> str:
     return value if isinstance(value, str) else _json(value)
-
-
-def _excerpts(old: str | None, new: str | None) -> tuple[str | None, str | None]:
-    """Both texts, shortened to the part in which they differ."""
-    if old is None or new is None or max(len(old), len(new)) <= _LONGEST:
-        return (old if old is None else _cut(old)), (new if new is None else _cut(new))
-    if old == new:
-        return MASKED, MASKED
-    common_length = next((n for n, (a, b) in enumerate(zip(old, new, strict=False)) if a != b), min(len(old), len(new)))
-    start = max(old.rfind("\n", 0, common_length) + 1, common_length - _LONGEST // 4)
-    ellipsis = "…" if start else ""
-    return _cut(f"{ellipsis}{old[start:]}"), _cut(f"{ellipsis}{new[start:]}")
-
-
-def _cut(text: str) -> str:
-    return text if len(text) <= _LONGEST else f"{text[: _LONGEST - 1]}…"

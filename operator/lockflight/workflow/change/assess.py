@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Activity
-from lockflight.api.changerequest import ChangePlan, ChangeRequest
+from lockflight.api.changerequest import MAX_ALL_CHANGES, ChangePlan, ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
@@ -36,15 +36,15 @@ from lockflight.policy.environments.waves import (
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import (
     MASKED,
-    LimitedChanges,
     PlanDifference,
     compare_with_plan,
-    field_changes,
     fields_of,
     limit_changes,
     running_version,
+    whole_changes,
 )
 from lockflight.policy.plans.stand_ins import restore_secrets, scalars
+from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
 from lockflight.policy.promotion.obstacles import check_authorized
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlannedComponent, PlanProblem, Revision
@@ -278,7 +278,6 @@ def _summary(
 _MAX_FIELDS_PER_CHANGE: Final = 192
 _MAX_FIELDS_PER_ENVIRONMENT: Final = 64
 _PROBLEM: Final = 512
-_OBJECT: Final = 256
 
 Objects = Sequence[Mapping[str, Any]]
 
@@ -302,53 +301,74 @@ async def add_field_changes(
     before = {plan.environment: plan for plan in change.status.plans}
     limit = min(_MAX_FIELDS_PER_ENVIRONMENT, max(1, _MAX_FIELDS_PER_CHANGE // max(1, len(plans))))
 
-    async def one(plan: ChangePlan) -> ChangePlan:
-        assessment, previous = assessed.get(plan.environment), before.get(plan.environment)
-        # A comparison that failed before is tried again.
-        if previous is not None and previous.more_changes is not None and _is_current(change, previous, plan):
-            return plan.with_fields(changes=previous.changes, more_changes=previous.more_changes)
-        if not isinstance(assessment, Assessment):
-            return plan
-        try:
-            fields = await _compare_clusters(deps, assessment, limit)
-        except (PortError, RenderError) as problem:
-            text = redact(str(problem), assessment.planned.secrets)
-            return plan.with_fields(changes_problem=text[:_PROBLEM])
-        return plan.with_fields(changes=fields.changes, more_changes=fields.more)
+    result: dict[str, ChangePlan] = {}
+    for plan in plans:
+        previous = before.get(plan.environment)
+        if previous is not None and _is_current(change, previous, plan):
+            kept = {name: getattr(previous, name) for name in ("changes", "more_changes", "all_changes")}
+            result[plan.environment] = plan.with_fields(**kept)
+    missing = [
+        (plan, assessment)
+        for plan in plans
+        if plan.environment not in result and isinstance(assessment := assessed.get(plan.environment), Assessment)
+    ]
+    compared = await asyncio.gather(*(_changes_or_problem(deps, assessment) for _, assessment in missing))
+    for (plan, _), changes in zip(missing, compared, strict=True):
+        if isinstance(changes, str):
+            result[plan.environment] = plan.with_fields(changes_problem=changes[:_PROBLEM])
+            continue
+        used = sum(len(done.all_changes or "") for done in result.values())
+        room = room_for_plan(MAX_ALL_CHANGES - used, len(plans) - len(result))
+        result[plan.environment] = await asyncio.to_thread(_with_changes, plan, changes, limit, room)
+    return tuple(result.get(plan.environment, plan) for plan in plans)
 
-    return tuple(await asyncio.gather(*map(one, plans)))
+
+async def _changes_or_problem(deps: Deps, assessment: Assessment) -> Sequence[WholeChange] | str:
+    try:
+        return await _compare_clusters(deps, assessment)
+    except (PortError, RenderError) as error:
+        return redact(str(error), assessment.planned.secrets)
+
+
+def _with_changes(plan: ChangePlan, changes: Sequence[WholeChange], limit: int, room: int) -> ChangePlan:
+    """The plan with ``limit`` changes. If that leaves something out, also all of them, in ``room`` characters."""
+    listed = limit_changes(map(shortened, changes), limit)
+    is_cut = listed.more or any(change.is_long for change in changes)
+    packed = pack(changes, room) if is_cut else None
+    return plan.with_fields(changes=listed.changes, more_changes=listed.more, all_changes=packed)
 
 
 def _is_current(change: ChangeRequest, previous: ChangePlan, plan: ChangePlan) -> bool:
-    """Whether the ``previous`` changed fields are still valid for ``plan``."""
+    """Whether the ``previous`` changed fields are still valid for ``plan``. A comparison that failed is tried again."""
+    if previous.more_changes is None:
+        return False
     if plan.environment in used_environments(change) and not change.spec.removes:
         return True
-    return (previous.digest, previous.base) == (plan.digest, plan.base)
+    # Older versions did not store the changes that are not listed.
+    is_complete = not previous.more_changes or previous.all_changes is not None
+    return is_complete and (previous.digest, previous.base) == (plan.digest, plan.base)
 
 
-async def _compare_clusters(deps: Deps, assessment: Assessment, limit: int) -> LimitedChanges:
+async def _compare_clusters(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
     """The changed fields. Those that are not the same in all clusters name theirs."""
     if not assessment.by_cluster:
-        return await _compare_fields(deps, assessment, limit)
-    names = list(assessment.by_cluster)
-    found = await asyncio.gather(*(_compare_fields(deps, a, limit) for a in assessment.by_cluster.values()))
-    if all(each == found[0] for each in found):
+        return await _compare_fields(deps, assessment)
+    found = await asyncio.gather(*(_compare_fields(deps, a) for a in assessment.by_cluster.values()))
+    if all(changes == found[0] for changes in found):
         return found[0]
-    rows = [
-        row.with_fields(object=f"{cluster}: {row.object}"[:_OBJECT])
-        for cluster, fields in zip(names, found, strict=True)
-        for row in fields.changes
+    return [
+        replace(change, object=f"{cluster}: {change.object}")
+        for cluster, changes in zip(assessment.by_cluster, found, strict=True)
+        for change in changes
     ]
-    kept = limit_changes(rows, limit)
-    return replace(kept, more=kept.more + sum(fields.more for fields in found))
 
 
-async def _compare_fields(deps: Deps, assessment: Assessment, limit: int) -> LimitedChanges:
+async def _compare_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
     async with deps.working_on(assessment.plan.namespace):
-        return await _changed_fields(deps, assessment, limit)
+        return await _changed_fields(deps, assessment)
 
 
-async def _changed_fields(deps: Deps, assessment: Assessment, limit: int) -> LimitedChanges:
+async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
     planned, namespace = assessment.planned, assessment.plan.namespace
     deployed = {r.helm_release: r for r in sorted(assessment.revisions, key=lambda r: r.revision) if _is_deployed(r)}
     public = frozenset(chain(_public_values(planned), _values_of_releases(deps, assessment.release)))
@@ -362,7 +382,7 @@ async def _changed_fields(deps: Deps, assessment: Assessment, limit: int) -> Lim
     planned_objects = [obj for first, _ in rendered for obj in first]
     before += await live_definitions(deps, namespace, before, planned_objects, rollback=rollback)
 
-    def compared() -> LimitedChanges:
+    def compared() -> Sequence[WholeChange]:
         # Helm rendered placeholders instead of secrets. Restore the values to compare them; they are masked afterwards.
         new = restore_secrets(planned_objects, planned.stand_ins)
         again = restore_secrets([obj for _, again in rendered for obj in again], planned.stand_ins)
@@ -370,14 +390,14 @@ async def _changed_fields(deps: Deps, assessment: Assessment, limit: int) -> Lim
         readable_lines = (
             _manifest_lines(new) | public if any(secrets) and any(each.secrets for each in running) else None
         )
-        rows = field_changes(
+        changes = whole_changes(
             before,
             new,
             again,
             lambda text: redact(text if readable_lines is None else _mask_unknown_lines(readable_lines, text), secrets),
             assessment.plan.namespace,
         )
-        return limit_changes(rows, limit)
+        return list(changes)
 
     return await asyncio.to_thread(compared)
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import TypeVar, cast
 
+from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.common import STACK_LABEL
 from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Promotion
@@ -355,6 +356,9 @@ def _trimmed(obj: AnyObject) -> AnyObject:
     if isinstance(obj, Promotion) and obj.status.phase is not None and obj.status.phase.final:
         slim = {"gates": (), "verification": (), "forecast": None, "history": ()}
         return obj.with_fields(status=obj.status.with_fields(**slim))
+    if isinstance(obj, ChangeRequest) and obj.status.phase in ENDED and any(p.all_changes for p in obj.status.plans):
+        plans = tuple(plan.with_fields(all_changes=None) for plan in obj.status.plans)
+        return obj.with_fields(status=obj.status.with_fields(plans=plans))
     return obj
 
 
