@@ -35,6 +35,7 @@ from lockflight.api.common import (
     rules,
     validations,
 )
+from lockflight.api.configuration import ConfigurationRows
 from lockflight.api.environment_rules import (
     Access,
     DataRules,
@@ -552,6 +553,11 @@ class EnvironmentStatus(RuleStatus):
         ),
     ] = ()
     drift: DriftRows = Field((), description="Targets that differ from their last promotion.")
+    configuration: ConfigurationRows = Field(
+        (),
+        description="Applications whose values have changed since their last promotion or could not be compared, and "
+        "those that lockflight promote asked about.",
+    )
     access: Annotated[tuple[SubjectAccess, ...], Field(max_length=256)] = Field(
         (), description="Actual access to the target namespaces according to RBAC, without cluster components."
     )

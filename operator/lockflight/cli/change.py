@@ -9,6 +9,7 @@ import click
 
 from lockflight.api.change_records import ActivityKind
 from lockflight.api.changerequest import (
+    ChangePhase,
     ChangeRequest,
     ChangeRequestSpec,
     DeclaredRisk,
@@ -23,17 +24,19 @@ from lockflight.api.changerequest import (
 from lockflight.api.common import ChangeType, Ref, RiskLevel
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
+from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.cli import changelife, output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
 from lockflight.cli.objects import create as make
-from lockflight.cli.objects import first_problem, get, wait_for
+from lockflight.cli.objects import first_problem, get, list_all, wait_for
 from lockflight.cli.options import DURATION, environments_option
+from lockflight.cli.promote import free_name
 from lockflight.cli.reopen import reopen, schedule_of, schedule_options
 from lockflight.cli.stack_objects import zone_of_stack
 from lockflight.cli.views import read_change_diff, show_change_diff
-from lockflight.policy.changes.automatic import draft_change, promotion_name
+from lockflight.policy.changes.automatic import draft_change
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,7 +276,10 @@ def _external(text: str) -> ExternalRef:
 )
 @click.option("--hotfix", metavar="DEFECT", help="Declare the release a hotfix for this defect.")
 @schedule_options
-@click.option("--name", help="Name of the object. [default: RELEASE-ENVIRONMENT; for an activity, generated]")
+@click.option(
+    "--name",
+    help="Name of the object. [default: RELEASE-ENVIRONMENT, then numbered; for an activity, generated]",
+)
 @click.option(
     "--timeout", type=DURATION, default="1m", show_default=True, help="How long to wait for the operator's assessment."
 )
@@ -333,7 +339,7 @@ def new(
         )
     except ValidationError as problem:
         raise click.UsageError(first_problem(problem)) from problem
-    called = name or (promotion_name(release_name, environments[0]) if release_name else None)
+    called = name or (_default_name(app, release_name, environments[0]) if release_name else None)
     called = make(app, ChangeRequest, called, spec.dump(), prefix="chg-")["metadata"]["name"]
 
     def assessed() -> ChangeRequest | None:
@@ -349,6 +355,17 @@ def new(
         return
     show_change_diff(read_change_diff(app, change_request), zone_of_stack(app))
     output.note(f"waiting for: {change_request.status.waits_for or 'nothing'}")
+
+
+def _default_name(app: App, release: str, environment: str) -> str:
+    """``<release>-<environment>``, then ``…-2`` and so on after changes that are used up or have ended.
+
+    The name of an open change stays, so that repeating the command raises no second one.
+    """
+    changes = list_all(app, ChangeRequest, app.namespace)
+    phases = {existing.metadata.name: existing.status.phase for existing in changes}
+    over = {name for name, phase in phases.items() if phase and (phase.ended or phase is ChangePhase.REVIEW)}
+    return free_name(release, environment, Action.DEPLOY, over)
 
 
 def _drafted(app: App, name: str, environments: Sequence[str], standard: str | None) -> dict[str, Any]:

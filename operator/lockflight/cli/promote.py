@@ -1,12 +1,13 @@
 """``promote``, ``abort``, and ``verify rerun``: create and abort promotions."""
 
-from collections.abc import Sequence
-from datetime import datetime, timedelta
+from collections.abc import Callable, Sequence
+from datetime import timedelta
+from itertools import chain
 
 import click
 
 from lockflight.api import reasons
-from lockflight.api.common import find
+from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Action, Phase, Promotion
@@ -15,14 +16,16 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import AlreadyExistsError, CliError, Command, Group
-from lockflight.cli.objects import create, edit, get, list_all, parse, wait_for
-from lockflight.cli.options import environment_option, promotion_argument, release_argument, timeout_option
+from lockflight.cli.deployed import configuration_change, still_runs, why_deploy_again
+from lockflight.cli.objects import create, edit, get, list_all, note_missing_operator, parse, wait_for
+from lockflight.cli.options import ROOT, environment_option, promotion_argument, release_argument, timeout_option
 from lockflight.policy.changes.automatic import promotion_name
+from lockflight.policy.environments.targets import promoted_application
 
 TRIES = 3
 """Number of attempts if others create promotions with the same name at the same time."""
-_STATUS_FOLLOWS = timedelta(minutes=1)
-"""Time after which the environment's status reflects a promotion."""
+_WAITS = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
+_STARTED = (Phase.DEPLOYING, Phase.VERIFYING)
 
 
 @click.command(cls=Command)
@@ -44,17 +47,55 @@ def promote(
     """Promote a release to an environment.
 
     Nothing is deployed until all gates are open. If there already is an open promotion of the release to the
-    environment, it is kept.
+    environment, it is kept. A release that is already running is deployed again if the environment's values have
+    changed since, also those in a ConfigMap or Secret, or if the target has drifted.
     """
     action = Action.ROLLBACK if rollback else Action.DEPLOY
     created, result = ensure_promotion(app, release, environment, change, action)
-    name = str(created["metadata"]["name"])
+    promotion = parse(Promotion, created)
+    name = promotion.metadata.name
     if not (app.as_data and wait):
         output.show_object(app, created, PROMOTION.plural, result)
-    if wait:
-        _wait(app, name, timeout)
-    elif not app.as_data:
-        output.note(f"to see what it is waiting for: {app.command(f'why {name}')}")
+    if not wait:
+        if not app.as_data:
+            note_next_step(app, promotion)
+        return
+    deadline = app.now() + timeout
+    if promotion.status.phase in _STARTED and action is Action.DEPLOY:
+        # It has read the values before this command, so they may have changed since.
+        deployed = _wait_until(app, name, timeout, lambda phase: phase.final or phase in _WAITS)
+        if deployed.status.phase in (Phase.SUCCEEDED, *_WAITS):
+            name = _repeat_if_changed(app, deployed, change)
+    _wait_until(app, name, deadline - app.now(), lambda phase: phase.final)
+    _show_result(app, name, is_old=_over(promotion))
+
+
+def note_next_step(app: App, promotion: Promotion) -> None:
+    """Say what will happen to a promotion that is not waited for."""
+    name, phase = promotion.metadata.name, promotion.status.phase
+    if phase is Phase.SUCCEEDED:
+        output.note(_nothing_to_deploy(promotion))
+        return
+    if phase in _STARTED and promotion.spec.action is Action.DEPLOY:
+        output.note(f"{name} has started already: if values have changed since, promote again when it has ended")
+    output.note(f"to see what it is waiting for: {app.command(f'why {name}')}")
+
+
+def _nothing_to_deploy(promotion: Promotion) -> str:
+    release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
+    return f"nothing to deploy: {release} runs in {environment} since promotion {promotion.metadata.name} succeeded"
+
+
+def _repeat_if_changed(app: App, deployed: Promotion, change: str | None) -> str:
+    """The name of the promotion that deploys the current values: ``deployed``, or a new one."""
+    release, environment = deployed.spec.release_ref.name, deployed.spec.environment_ref.name
+    why = configuration_change(app, deployed, promoted_application(deployed), get(app, Environment, environment))
+    if why is None:
+        return deployed.metadata.name
+    created, result = ensure_promotion(app, release, environment, change, Action.DEPLOY)
+    if not app.as_data:
+        output.show_object(app, created, PROMOTION.plural, result)
+    return str(created["metadata"]["name"])
 
 
 def ensure_promotion(
@@ -73,67 +114,80 @@ def ensure_promotion(
         spec["changeRequestRef"] = {"name": name, **({"namespace": namespace} if namespace else {})}
     for _ in range(TRIES):
         peers = list_all(app, Promotion, app.namespace)
-        existing = _existing_promotion(peers, release, environment, action, app.now())
-        if existing is not None:
+        existing = _existing_promotion(app, peers, release, environment, action)
+        if isinstance(existing, Promotion):
             _check_same_change(existing, change)
             return app.api.get(PROMOTION, app.namespace, existing.metadata.name), "unchanged"
         name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
         try:
-            return create(app, Promotion, name, spec), "created"
+            created = create(app, Promotion, name, spec)
         except AlreadyExistsError:
             continue
+        if existing is not None:
+            output.note(f"{release_name} already runs in {environment_name}, but {existing}")
+            if change is None and requires_change(environment):
+                new_change = app.command(f"change new --release {release_name} --env {environment_name}")
+                output.note(f"its change is used up: unless a new one is open, run {new_change}, and promote again")
+        return created, "created"
     subject = f"{release_name} to {environment_name}"
     msg = f"somebody else keeps creating promotions of {subject}: check lockflight board, then try again"
     raise CliError(msg)
 
 
+def requires_change(environment: Environment) -> bool:
+    """Whether promotions need a change, as far as the environment itself says."""
+    return environment.spec.change_control is not None or environment.spec.tier is Tier.PRODUCTION
+
+
 def check_existing_promotion(app: App, release: Release, environment: Environment, action: Action, change: str) -> None:
     """Raise CliError if the existing promotion runs under another change."""
-    existing = _existing_promotion(list_all(app, Promotion, app.namespace), release, environment, action, app.now())
-    if existing is not None:
+    existing = _existing_promotion(app, list_all(app, Promotion, app.namespace), release, environment, action)
+    if isinstance(existing, Promotion):
         _check_same_change(existing, change)
 
 
 def _existing_promotion(
-    peers: Sequence[Promotion], release: Release, environment: Environment, action: Action, now: datetime
-) -> Promotion | None:
-    """The existing promotion for this request: an open one, or the one that deployed the running release."""
+    app: App, peers: Sequence[Promotion], release: Release, environment: Environment, action: Action
+) -> Promotion | str | None:
+    """The promotion that does, or has done, what is asked for. If one has to be repeated, why."""
+    application = release.spec.application
     same_request = [
         p
         for p in peers
         if (p.spec.release_ref.name, p.spec.environment_ref.name, p.spec.action)
         == (release.metadata.name, environment.metadata.name, action)
     ]
-    for promotion in same_request:
-        if not (promotion.status.phase and promotion.status.phase.final):
-            return promotion
-    if any(r.application == release.spec.application and r.digest for r in environment.status.drift):
-        # The target has drifted. Promoting the release again resolves this.
-        return None
-    running = next((t for t in environment.status.targets if t.application == release.spec.application), None)
-    for promotion in same_request:
-        if promotion.status.phase is not Phase.SUCCEEDED:
-            continue
-        if running is not None and running.promotion_uid == promotion.metadata.uid:
-            return promotion
-        # The environment's status is updated after the promotion's, so a newer promotion determines what runs.
-        deployed, finished = promotion.status.deployed_at, promotion.status.finished_at
-        if running is not None and deployed is not None and deployed > running.deployed_at:
-            return promotion
-        if (
-            running is None
-            and finished is not None
-            and now - finished < _STATUS_FOLLOWS
-            and not _removed(peers, promotion)
-        ):
-            return promotion
+    still_open = [p for p in same_request if not _over(p) and not p.spec.abort]
+    under_way = next((p for p in still_open if p.status.phase not in _WAITS), None)
+    if under_way is not None:
+        return under_way
+    succeeded = (p for p in same_request if p.status.phase is Phase.SUCCEEDED)
+    running = (p for p in succeeded if still_runs(p, application, environment, peers, app.now()))
+    deployed = next(chain(still_open, running), None)
+    if deployed is not None:
+        return why_deploy_again(app, deployed, application, environment) or deployed
+    if action is Action.ROLLBACK:
+        _refuse_rollback_to_running(app, peers, release, environment)
     return None
 
 
-def _removed(peers: Sequence[Promotion], promotion: Promotion) -> bool:
-    """Whether the application was removed after the promotion."""
-    refs = (promotion.spec.release_ref.name, promotion.spec.environment_ref.name, Action.REMOVE)
-    return any((p.spec.release_ref.name, p.spec.environment_ref.name, p.spec.action) == refs for p in peers)
+def _refuse_rollback_to_running(
+    app: App, peers: Sequence[Promotion], release: Release, environment: Environment
+) -> None:
+    """Raise CliError if the release is what runs there, because a rollback to it would succeed and change nothing."""
+    name, application = release.metadata.name, release.spec.application
+    if any(drift.application == application and drift.digest for drift in environment.status.drift):
+        return
+    for peer in peers:
+        request = (peer.spec.release_ref.name, peer.spec.environment_ref.name, peer.spec.action, peer.status.phase)
+        is_deployment = request == (name, environment.metadata.name, Action.DEPLOY, Phase.SUCCEEDED)
+        if is_deployment and still_runs(peer, application, environment, peers, app.now()):
+            again = app.command(f"promote {name} --env {environment.metadata.name}")
+            msg = (
+                f"{name} is what runs in {environment.metadata.name}, so there is nothing to roll back: to undo a "
+                f"change of values, restore them, then run {again}"
+            )
+            raise CliError(msg)
 
 
 def _check_same_change(existing: Promotion, change: str | None) -> None:
@@ -163,7 +217,7 @@ def free_name(release: str, environment: str, action: Action, taken_names: set[s
     return name
 
 
-def _wait(app: App, name: str, timeout: timedelta) -> None:
+def _wait_until(app: App, name: str, timeout: timedelta, is_reached: Callable[[Phase], bool]) -> Promotion:
     reported: list[str] = []
 
     def look() -> Promotion | None:
@@ -173,9 +227,9 @@ def _wait(app: App, name: str, timeout: timedelta) -> None:
         if not phase.final and (not reported or reported[-1] != message):
             output.note(message)
             reported.append(message)
-        return promotion if phase.final else None
+        return promotion if is_reached(phase) else None
 
-    finished = wait_for(
+    return wait_for(
         app,
         timeout,
         look,
@@ -183,12 +237,18 @@ def _wait(app: App, name: str, timeout: timedelta) -> None:
             f"promotion {name} is still {reported[-1] if reported else 'waiting'}; see {app.command(f'why {name}')}"
         ),
     )
+
+
+def _show_result(app: App, name: str, *, is_old: bool) -> None:
+    """Print how a promotion ended; ``is_old``: before this command. Raises CliError unless it succeeded."""
+    manifest = app.api.get(PROMOTION, app.namespace, name)
+    finished = parse(Promotion, manifest)
     if app.as_data:
-        output.show_data(app, app.api.get(PROMOTION, app.namespace, name))
+        output.show_data(app, manifest)
     if finished.status.phase is not Phase.SUCCEEDED:
         raise CliError(describe_result(app, finished))
     if not app.as_data:
-        output.line(f"promotion {name} succeeded")
+        output.line(_nothing_to_deploy(finished) if is_old else f"promotion {name} succeeded")
 
 
 def describe_result(app: App, promotion: Promotion) -> str:
@@ -207,20 +267,32 @@ def describe_result(app: App, promotion: Promotion) -> str:
 def abort(app: App, promotion: str) -> None:
     """Abort a promotion, and roll back what it has already deployed."""
     manifest = app.api.get(PROMOTION, app.namespace, promotion)
-    current = parse(Promotion, manifest)
-    if current.status.phase and current.status.phase.final:
-        msg = f"promotion {promotion} has ended already: {current.status.phase.value}"
-        raise CliError(msg)
-    if current.spec.abort:
-        output.show_object(app, manifest, PROMOTION.plural, "unchanged")
+    current, result = _still_open(manifest), "unchanged"
+    if not current.spec.abort:
+        manifest, result = edit(app, PROMOTION, manifest, {"abort": True}), "aborted"
+        # It can end between reading and writing.
+        current = _still_open(manifest)
+    output.show_object(app, manifest, PROMOTION.plural, result)
+    if app.as_data:
         return
-    output.show_object(app, edit(app, PROMOTION, manifest, {"abort": True}), PROMOTION.plural, "aborted")
+    if current.status.phase in _WAITS:
+        rollback = f"rollback {promoted_application(current)} --env {current.spec.environment_ref.name}"
+        output.note(f"the release stays deployed: to undo that, run {app.command(rollback)}")
+    output.note(f"to see how the operator ends it: {app.command(f'why {promotion}')}")
+    note_missing_operator(app, ROOT)
+
+
+def _still_open(manifest: Manifest) -> Promotion:
+    """The promotion. Raises CliError if it has ended."""
+    promotion = parse(Promotion, manifest)
+    if promotion.status.phase and promotion.status.phase.final:
+        msg = f"promotion {promotion.metadata.name} has ended already: {promotion.status.phase.value}"
+        raise CliError(msg)
+    return promotion
 
 
 MOST = 5
 """Maximum number of failed verifications of a release in an environment."""
-
-_WAITS = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 
 @click.group(cls=Group)

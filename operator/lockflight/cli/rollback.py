@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestSpec, Strategy
-from lockflight.api.common import ChangeType, Ref, Tier
+from lockflight.api.common import ChangeType, Ref
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
 from lockflight.api.promotion import Action, Promotion
@@ -15,9 +15,9 @@ from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import AlreadyExistsError, CliError, Command
-from lockflight.cli.objects import create, first_problem, get, list_all
+from lockflight.cli.objects import create, first_problem, get, list_all, parse
 from lockflight.cli.options import confirm, environment_option, yes_option
-from lockflight.cli.promote import ensure_promotion
+from lockflight.cli.promote import ensure_promotion, note_next_step, requires_change
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.environments.waves import environment_targets
 
@@ -150,7 +150,7 @@ def remove(app: App, *, application: str, environment: str, change: str | None, 
 def _create_promotion(app: App, request: RollbackRequest, change: str | None) -> None:
     """Create the change, if one is needed, and then the promotion."""
     name, is_new = change, False
-    if name is None and _controlled(request.target):
+    if name is None and requires_change(request.target):
         name, is_new = _change(app, request)
     release, environment = request.release.metadata.name, request.target.metadata.name
     promotion, result = ensure_promotion(app, release, environment, name, request.action)
@@ -159,12 +159,7 @@ def _create_promotion(app: App, request: RollbackRequest, change: str | None) ->
         return
     if is_new:
         output.note(f"waiting for change {name}: somebody else has to run {app.command(f'approve {name} --role ROLE')}")
-    explain = app.command(f"why {promotion['metadata']['name']}")
-    output.note(f"to see what it is waiting for: {explain}")
-
-
-def _controlled(target: Environment) -> bool:
-    return target.spec.change_control is not None or target.spec.tier is Tier.PRODUCTION
+    note_next_step(app, parse(Promotion, promotion))
 
 
 def _change_covering_rollback(

@@ -33,6 +33,7 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import HIGHEST_LEVEL, is_cluster_component, operations_subjects
 from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
+from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems, upstream_environments
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
@@ -56,7 +57,7 @@ from lockflight.workflow.gather.ladder import (
 from lockflight.workflow.gather.passages import current_targets
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.live.compare import configuration_pending
+from lockflight.workflow.live.configuration import check_configuration, next_configuration_check
 from lockflight.workflow.live.unauthorized import break_glass_condition
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -102,7 +103,7 @@ _MAX_USED_BY: Final = 1024
 
 
 async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
-    """Reconcile once. Nothing here depends on the time, so it returns None."""
+    """Reconcile once. Returns when to read the values in ConfigMaps and Secrets again, if there are any."""
     name, stack, now = environment.metadata.name, environment.metadata.namespace, deps.clock.now()
     root = stack == deps.options.root_namespace
     effective = effective_environment(deps, environment)
@@ -121,7 +122,8 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
         generation=generation,
         now=now,
     )
-    configured = await configuration_pending(deps, environment, effective, rows) if not root else None
+    configuration = await check_configuration(deps, environment, effective, rows)
+    configured = None if root else pending_condition(configuration, generation, now)
     admission = _admission_condition(deps, environment)
     break_glass = break_glass_condition(deps, environment, environment.status.conditions)
     held_up = upstream_withdrawn_condition(deps, environment, effective, rows)
@@ -143,6 +145,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "inputs": entry_requirements(effective),
                 "outputs": exit_requirements(effective),
                 "targets": rows,
+                "configuration": configuration,
                 "running": listed(list(dict.fromkeys(row.release for row in rows))) or None,
                 "in_use": bool(needs),
                 "used_by": "; ".join(needs)[:_MAX_USED_BY] or None,
@@ -151,8 +154,8 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
         )
     )
     # Guarded, because the new status is computed from the one that was read.
-    await write_status(deps, environment, status, guarded=True)
-    return None
+    written = await write_status(deps, environment, status, guarded=True)
+    return next_configuration_check(deps, written, effective)
 
 
 def _ready_condition(

@@ -1353,6 +1353,47 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              configuration:
+                description: Applications whose values have changed since their last
+                  promotion or could not be compared, and those that lockflight promote
+                  asked about.
+                items:
+                  description: Whether an application runs with the values that a
+                    new promotion would deploy.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    message:
+                      description: What has changed, without any values, or why that
+                        is not known.
+                      maxLength: 1024
+                      type: string
+                    request:
+                      description: 'The request that this answers: the annotation
+                        lockflight.dev/check-configuration of the Promotion that deployed
+                        the application.'
+                      maxLength: 64
+                      type: string
+                    state:
+                      description: Current, Pending, or Unknown if they could not
+                        be compared.
+                      enum:
+                      - Current
+                      - Pending
+                      - Unknown
+                      type: string
+                  required:
+                  - application
+                  - state
+                  type: object
+                  x-kubernetes-map-type: atomic
+                maxItems: 256
+                type: array
+                x-kubernetes-list-map-keys:
+                - application
+                x-kubernetes-list-type: map
               drift:
                 description: Targets that differ from their last promotion.
                 items:

@@ -1,8 +1,4 @@
-"""Compare live objects with the rendered manifests: after each apply, and every minute in UAT and Production.
-
-Also finds out whether an environment's configuration changed since the last deployment (condition
-ConfigurationPending).
-"""
+"""Compare live objects with the rendered manifests: after each apply, and every minute in UAT and Production."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
@@ -12,10 +8,9 @@ from typing import Any, Final
 import structlog
 
 from lockflight.api import reasons
-from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Condition, Tier, condition, find, merge
+from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Tier, condition, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import Release
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.environments.settings import drift_ignored_fields
 from lockflight.policy.environments.targets import removal_has_begun
@@ -27,27 +22,22 @@ from lockflight.policy.live.manifest_comparison import (
     break_glass_writes,
     compare_with_manifests,
 )
-from lockflight.policy.plans.difference import PlanDifference, compare_with_plan, join_names
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import IgnoredFields
-from lockflight.policy.terms.plan import PlanProblem, Ref
-from lockflight.ports.errors import ConflictError, PortError, RefusedError, UnreachableError
+from lockflight.policy.terms.plan import Ref
+from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.ports.kubernetes import Live
 from lockflight.ports.operator import Severity
-from lockflight.workflow.gather import live_objects
-from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.helm.run import Failure, PlannedRun
+from lockflight.workflow.live.configuration import SOURCES_INTERVAL as SOURCES_INTERVAL
+from lockflight.workflow.live.configuration import configuration_pending as configuration_pending
+from lockflight.workflow.live.configuration import refresh_configuration_pending
 from lockflight.workflow.live.drift import check_and_revert_drift, record_differences, unreported_drift
-from lockflight.workflow.plans.planning import plan_for
-from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, Key, key_of
 from lockflight.workflow.runtime.status import write_status
-
-SOURCES_INTERVAL: Final = timedelta(minutes=5)
-"""How often to read ConfigMaps and Secrets, which are not watched."""
 
 log = structlog.get_logger()
 
@@ -310,112 +300,3 @@ async def _write_condition(deps: Deps, environment: Environment, problems: Seque
     if problems:
         deps.events.emit(environment, Severity.WARNING, matches.reason, matches.message)
     return environment
-
-
-async def configuration_pending(
-    deps: Deps, environment: Environment, effective: EffectiveEnvironment, rows: Sequence[TargetStatus]
-) -> Condition | None:
-    """The condition ConfigurationPending, or None if nothing changed that could affect it.
-
-    Charts are only rendered if the spec, the baseline, or what runs has changed. Raises PortError.
-    """
-    uid, generation = environment.metadata.uid, environment.metadata.generation
-    base = effective.baseline.metadata.generation if effective.baseline is not None else 0
-    now = generation, base, tuple(sorted((row.application, row.namespace, row.plan_digest) for row in rows))
-    before = deps.checked.swap_configuration(uid, now)
-    if before is None:
-        # After a restart, the condition in status still applies if spec and plans are the same.
-        is_current = environment.status.observed_generation == generation and _plan_digests(rows) == _plan_digests(
-            environment.status.targets
-        )
-    else:
-        is_current = before == now
-    return None if is_current else await _configuration_condition(deps, environment, effective, rows)
-
-
-def _plan_digests(rows: Sequence[TargetStatus]) -> dict[tuple[str, str], str]:
-    return {(row.application, row.namespace): row.plan_digest for row in rows}
-
-
-async def refresh_configuration_pending(
-    deps: Deps, environment: Environment, effective: EffectiveEnvironment
-) -> Environment:
-    """Read ConfigMaps and Secrets with values again every few minutes, and update the condition
-    ConfigurationPending.
-
-    Returns the environment as it was written. Raises PortError.
-    """
-    uid, now = environment.metadata.uid, deps.clock.now()
-    if not effective.spec.values_from or not deps.checked.start_reading_sources(uid, now, SOURCES_INTERVAL):
-        return environment
-    pending = await _configuration_condition(deps, environment, effective, environment.status.targets)
-    before = find(environment.status.conditions, pending.type)
-    if before is not None and (before.status, before.message) == (pending.status, pending.message):
-        return environment
-    conditions = merge(environment.status.conditions, [pending])
-    return await write_status(deps, environment, environment.status.with_fields(conditions=conditions), guarded=True)
-
-
-async def _configuration_condition(
-    deps: Deps, environment: Environment, effective: EffectiveEnvironment, rows: Sequence[TargetStatus]
-) -> Condition:
-    messages = [
-        difference
-        for row in rows
-        if (difference := await _configuration_difference(deps, environment.in_cluster_of(row), effective, row))
-    ]
-    return condition(
-        reasons.CONFIGURATION_PENDING,
-        bool(messages),
-        reasons.CONFIGURATION_CHANGED if messages else reasons.UP_TO_DATE,
-        "; ".join(dict.fromkeys(messages)) + ": takes effect with the next promotion" if messages else "",
-        generation=environment.metadata.generation,
-        now=deps.clock.now(),
-    )
-
-
-async def _configuration_difference(
-    deps: Deps, environment: Environment, effective: EffectiveEnvironment, row: TargetStatus
-) -> str:
-    """How a new deployment would differ from the last one; empty if it would not."""
-    release = deps.store.get(Release, environment.metadata.namespace, row.release)
-    if release is None:
-        return ""
-    # The release already runs there, so the Secrets may be read.
-    try:
-        planned = await plan_for(
-            deps, environment.metadata.namespace, release, environment, effective, row.namespace, secrets=True
-        )
-    except UnreachableError:
-        if not environment.clusters:
-            raise
-        # The status of the other clusters has to be up to date all the same.
-        return ""
-    if not isinstance(planned, Planned) or planned.plan.digest == row.plan_digest:
-        return ""
-    digests = f"{row.application}: deployed as plan {row.plan_digest[:19]}, now {planned.plan.digest[:19]}"
-    if environment.clusters:
-        # The recorded digest is that of the plans for all clusters.
-        digests = ""
-    try:
-        revisions = await live_objects.read_application_revisions(deps, environment, row.application, row.release)
-        running = await deps.revision_cache.running(deps.helm, deps.store, row.namespace, revisions, deps.digest_key)
-    except PortError:
-        return digests
-    running = await running_with_definitions(deps, running, planned.plan, rollback=True)
-    if isinstance(running, PlanProblem):
-        return digests
-    difference = compare_with_plan(running, planned.plan, before=row.version, after=row.version)
-    differs = _describe_delta(difference)
-    # If only the rules of the environment changed, a new deployment would be the same.
-    return f"{row.application}: {differs}" if differs else ""
-
-
-def _describe_delta(difference: PlanDifference) -> str:
-    """The changed fields without their values, which may be confidential."""
-    parts = [*map(str, difference.charts), *difference.replaced]
-    if difference.values:
-        parts.append(f"values {join_names(pointer for _, pointer in difference.values)}")
-    if difference.objects:
-        parts.append(f"objects {join_names(map(str, difference.objects))}")
-    return "; ".join(parts)

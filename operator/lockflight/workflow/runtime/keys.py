@@ -13,6 +13,7 @@ from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import find
+from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -298,7 +299,7 @@ def _of_status(obj: AnyObject) -> object:
 def _promotion(promotion: Promotion) -> object:
     """Its phase, its place among those that wait, and sign-offs once it succeeded, because they can be withdrawn.
 
-    All its gates and its plan would change too often.
+    Also a request to compare its configuration. All its gates and its plan would change too often.
     """
     status = promotion.status
     waiting = status.phase is not None and not status.phase.final
@@ -306,6 +307,7 @@ def _promotion(promotion: Promotion) -> object:
         status.phase,
         gates_seen_by_peers(promotion) if waiting else (),
         status.sign_offs if status.phase is Phase.SUCCEEDED else (),
+        promotion.metadata.annotations.get(CHECK_CONFIGURATION_ANNOTATION),
     )
 
 

@@ -321,11 +321,18 @@ class CheckedInputs:
         """Keep a hash of the inputs for which condition Promotable is up to date."""
         self._promotable[release_uid] = inputs
 
-    def swap_configuration(self, environment_uid: str, inputs: object) -> object | None:
-        """Keep the inputs of the check for configuration changes, and return those of the previous one."""
-        before = self._configuration.get(environment_uid)
-        self._configuration[environment_uid] = inputs
-        return before
+    def configuration(self, environment_uid: str) -> object | None:
+        """The last check for configuration changes, with its inputs."""
+        return self._configuration.get(environment_uid)
+
+    def record_configuration(self, environment_uid: str, check: object) -> None:
+        """Keep a check for configuration changes."""
+        self._configuration[environment_uid] = check
+
+    def sources_due(self, environment_uid: str, interval: timedelta) -> datetime | None:
+        """When the environment's ConfigMaps and Secrets are to be read again; None if they never were."""
+        read_at = self._sources_read_at.get(environment_uid)
+        return None if read_at is None else read_at + interval
 
     def start_reading_sources(self, environment_uid: str, now: datetime, interval: timedelta) -> bool:
         """Whether the environment's ConfigMaps and Secrets are due to be read. If so, they count as read now."""

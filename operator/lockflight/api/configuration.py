@@ -1,0 +1,42 @@
+"""Whether what runs in an environment has the environment's current values: a part of its status."""
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from lockflight.api.common import GROUP, ObjectName, Schema, keyed
+
+CHECK_CONFIGURATION_ANNOTATION: Final = f"{GROUP}/check-configuration"
+"""On the Promotion that deployed what runs: each new value asks the operator to compare the configuration now."""
+
+MAX_REQUEST: Final = 64
+MAX_MESSAGE: Final = 1024
+
+
+class ConfigurationState(StrEnum):
+    """How the deployed values compare with the current ones."""
+
+    CURRENT = "Current"
+    PENDING = "Pending"
+    UNKNOWN = "Unknown"
+
+
+class ConfigurationStatus(Schema):
+    """Whether an application runs with the values that a new promotion would deploy."""
+
+    application: ObjectName = Field(description="Name of the application.")
+    state: ConfigurationState = Field(description="Current, Pending, or Unknown if they could not be compared.")
+    message: Annotated[str, Field(max_length=MAX_MESSAGE)] | None = Field(
+        None, description="What has changed, without any values, or why that is not known."
+    )
+    request: Annotated[str, Field(max_length=MAX_REQUEST)] | None = Field(
+        None,
+        description=f"The request that this answers: the annotation {CHECK_CONFIGURATION_ANNOTATION} of the Promotion "
+        "that deployed the application.",
+    )
+
+
+ConfigurationRows = Annotated[
+    tuple[ConfigurationStatus, ...], Field(max_length=256, json_schema_extra=keyed("application"))
+]

@@ -1,0 +1,218 @@
+"""Find out whether an environment's values changed since the last deployment: the condition ConfigurationPending."""
+
+import hashlib
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Final
+
+from lockflight.api.common import Condition, merge
+from lockflight.api.configuration import (
+    CHECK_CONFIGURATION_ANNOTATION,
+    MAX_REQUEST,
+    ConfigurationState,
+    ConfigurationStatus,
+)
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.release import Release
+from lockflight.policy.environments.configuration import (
+    Outcome,
+    changed_values,
+    configuration_status,
+    deployed_these,
+    pending_condition,
+)
+from lockflight.policy.environments.waves import promotion_in
+from lockflight.policy.plans.difference import compare_with_plan, join_names
+from lockflight.policy.plans.values import ValuesSourceError, merge_layers
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.plan import Footprint, HelmStatus, PlanProblem, short_digest
+from lockflight.ports.errors import PortError
+from lockflight.workflow.gather import live_objects
+from lockflight.workflow.gather.definitions import running_with_definitions
+from lockflight.workflow.plans.planning import plan_for
+from lockflight.workflow.plans.rendering import Source, read_sources
+from lockflight.workflow.runtime.caches import Planned
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.status import write_status
+
+SOURCES_INTERVAL: Final = timedelta(seconds=30)
+"""How often to read ConfigMaps and Secrets, which are not watched, and to repeat a comparison that failed."""
+
+Statuses = tuple[ConfigurationStatus, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class _Check:
+    """The last result for an environment, with what it was computed from."""
+
+    inputs: object
+    sources: bytes
+    """A keyed digest of the values in ConfigMaps and Secrets."""
+    statuses: Statuses
+
+
+async def check_configuration(
+    deps: Deps, environment: Environment, effective: EffectiveEnvironment, targets: Sequence[TargetStatus]
+) -> Statuses:
+    """The applications whose values have changed or could not be compared, and those that somebody asked about.
+
+    They are only compared again if values, targets, or requests have changed.
+    """
+    if not targets:
+        return ()
+    meta, baseline = environment.metadata, effective.baseline
+    requests = {target.application: _request(deps, target) for target in targets}
+    inputs = (
+        meta.generation,
+        (baseline.metadata.uid, baseline.metadata.generation) if baseline is not None else None,
+        [(target.namespace, target.promotion_uid) for target in targets],
+        requests,
+    )
+    last = deps.checked.configuration(meta.uid)
+    last = last if isinstance(last, _Check) and last.inputs == inputs else None
+    is_due = deps.checked.start_reading_sources(meta.uid, deps.clock.now(), SOURCES_INTERVAL)
+    if last is not None and not is_due:
+        return last.statuses
+    sources = await _read_sources(deps, meta.namespace, effective)
+    digest = hashlib.blake2b(ascii(sources).encode(), key=deps.process_key).digest()
+    if last is not None and last.sources == digest and not _has_unknown(last.statuses):
+        return last.statuses
+    outcomes: dict[str, list[Outcome]] = defaultdict(list)
+    for target in targets:
+        outcome = sources
+        if not isinstance(outcome, Outcome):
+            outcome = await _compare(deps, environment.in_cluster_of(target), effective, target, outcome)
+        outcomes[target.application].append(outcome)
+    found = (configuration_status(name, outcomes[name], requests[name]) for name in sorted(outcomes))
+    statuses = tuple(status for status in found if status is not None)
+    deps.checked.record_configuration(meta.uid, _Check(inputs, digest, statuses))
+    return statuses
+
+
+def next_configuration_check(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> datetime | None:
+    """When to check again although no event arrives; None if that is not needed."""
+    status = environment.status
+    is_needed = status.targets and (effective.spec.values_from or _has_unknown(status.configuration))
+    return deps.checked.sources_due(environment.metadata.uid, SOURCES_INTERVAL) if is_needed else None
+
+
+async def configuration_pending(
+    deps: Deps, environment: Environment, effective: EffectiveEnvironment, rows: Sequence[TargetStatus]
+) -> Condition | None:
+    """The condition ConfigurationPending for the targets ``rows``."""
+    statuses = await check_configuration(deps, environment, effective, rows)
+    return pending_condition(statuses, environment.metadata.generation, deps.clock.now())
+
+
+async def refresh_configuration_pending(
+    deps: Deps, environment: Environment, effective: EffectiveEnvironment
+) -> Environment:
+    """Update the condition ConfigurationPending outside of the work queue, in which promotions go first.
+
+    Returns the environment as it was written. Raises PortError.
+    """
+    if not effective.spec.values_from:
+        return environment
+    statuses = await check_configuration(deps, environment, effective, environment.status.targets)
+    if statuses == environment.status.configuration:
+        return environment
+    pending = pending_condition(statuses, environment.metadata.generation, deps.clock.now())
+    conditions = merge(environment.status.conditions, [pending])
+    status = environment.status.with_fields(configuration=statuses, conditions=conditions)
+    return await write_status(deps, environment, status, guarded=True)
+
+
+def _has_unknown(statuses: Statuses) -> bool:
+    return any(status.state is ConfigurationState.UNKNOWN for status in statuses)
+
+
+def _request(deps: Deps, target: TargetStatus) -> str:
+    promotion = deps.store.promotion(target.promotion_uid)
+    annotations: Mapping[str, str] = promotion.metadata.annotations if promotion is not None else {}
+    return annotations.get(CHECK_CONFIGURATION_ANNOTATION, "")[:MAX_REQUEST]
+
+
+async def _read_sources(deps: Deps, stack: str, effective: EffectiveEnvironment) -> Sequence[Source] | Outcome:
+    """The values from ConfigMaps and Secrets, or the outcome for all targets if they cannot be read."""
+    try:
+        # Releases already run there, so the Secrets may be read.
+        return await read_sources(deps, stack, effective)
+    except ValuesSourceError as error:
+        return Outcome(ConfigurationState.PENDING, f"the new values cannot be used: {error.problem.message}")
+    except PortError as error:
+        return Outcome(ConfigurationState.UNKNOWN, f"spec.valuesFrom cannot be read: {error}")
+
+
+async def _compare(
+    deps: Deps,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    target: TargetStatus,
+    sources: Sequence[Source],
+) -> Outcome:
+    release = deps.store.get(Release, environment.metadata.namespace, target.release)
+    if release is None:
+        return Outcome()
+    parts, name = release.spec.parts(), environment.metadata.name
+    real, public = (
+        {part.name: merge_layers(release, part, name, effective.spec, layers).values for part in parts}
+        for layers in ([(s.name, s.values) for s in sources], [(s.name, s.masked()) for s in sources])
+    )
+    promotion = deps.store.promotion(target.promotion_uid)
+    as_planned = promotion is not None and deployed_these(promotion_in(environment, promotion), public)
+    if as_planned and real == public and not _request(deps, target):
+        return Outcome()
+    # Only Helm's storage has the values from Secrets. It also shows whether the release still runs.
+    running = await _read_running(deps, environment, target, release)
+    if isinstance(running, str):
+        return Outcome(ConfigurationState.UNKNOWN, running)
+    changed = changed_values(
+        (running[part.helm_release(target.application)], real[part.name], public[part.name]) for part in parts
+    )
+    if not (changed.secret if as_planned else changed):
+        return Outcome()
+    objects = await _changed_objects(deps, environment, effective, target, release, tuple(running.values()))
+    return Outcome(ConfigurationState.PENDING, f"{changed}; objects {objects}" if objects else str(changed))
+
+
+async def _read_running(
+    deps: Deps, environment: Environment, target: TargetStatus, release: Release
+) -> Mapping[str, Footprint] | str:
+    """The deployed revision of each component by its Helm release, or why that cannot be compared."""
+    try:
+        revisions = await live_objects.read_application_revisions(deps, environment, target.application, target.release)
+    except PortError as error:
+        return f"Helm's storage in {target.namespace}: {error}"
+    digest = short_digest(target.digest)
+    deployed = [r for r in revisions if r.status is HelmStatus.DEPLOYED and r.release_digest == digest]
+    names = {part.helm_release(target.application) for part in release.spec.parts()}
+    missing = sorted(names - {revision.helm_release for revision in deployed})
+    if missing:
+        return f"Helm release {join_names(missing)} in {target.namespace} is not what {target.promotion} deployed"
+    running = await deps.revision_cache.running(deps.helm, deps.store, target.namespace, deployed, deps.digest_key)
+    return running.message if isinstance(running, PlanProblem) else {part.name: part for part in running}
+
+
+async def _changed_objects(
+    deps: Deps,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    target: TargetStatus,
+    release: Release,
+    running: tuple[Footprint, ...],
+) -> str:
+    """The objects that the new values would change; empty if there are none, or if that is not known."""
+    stack = environment.metadata.namespace
+    try:
+        planned = await plan_for(deps, stack, release, environment, effective, target.namespace, secrets=True)
+    except PortError:
+        return ""
+    if not isinstance(planned, Planned):
+        return ""
+    before = await running_with_definitions(deps, running, planned.plan, rollback=True)
+    if isinstance(before, PlanProblem):
+        return ""
+    difference = compare_with_plan(before, planned.plan, before=target.version, after=target.version)
+    return join_names(map(str, difference.objects))
