@@ -148,9 +148,15 @@ class Journey:
                 return found[0]
             if time.monotonic() > deadline:
                 others = found or [release.get("status", {}) for release in self._list("releases")]
-                state = "still" if found else "missing"
-                raise StepError(f"{name} {state} after {seconds:g} s: {'; '.join(map(_explain, others))}")
+                state = "is not done" if found else "is missing"
+                cause = "; ".join(filter(None, map(_explain, others))) or self._last_exception()
+                raise StepError(f"{name} {state} after {seconds:g} s: {cause}")
             time.sleep(_POLL_SECONDS)
+
+    def _last_exception(self) -> str:
+        """For an object without a status: what the operator stumbled over."""
+        lines = [line for line in self._hub.log("operator").read_text().splitlines() if '"exception": ' in line]
+        return str(json.loads(lines[-1])["exception"]).splitlines()[-1] if lines else "it has no status"
 
     def _secrets(self) -> Secrets:
         return _secrets(self._clusters.production, f"{self._stack}-production")
