@@ -14,7 +14,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from lockflight.adapters.chart_archive import MIB, UNREADABLE, read_contents, schema_errors
-from lockflight.adapters.chart_archives import ChartArchives
+from lockflight.adapters.chart_eviction import ChartArchives
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.process import Finished, program, run
 from lockflight.api import reasons

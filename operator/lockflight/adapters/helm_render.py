@@ -53,7 +53,7 @@ class HelmRenderer:
         self._parser = ManifestParser()
         self._large_charts: SizedCache[str, int] = SizedCache(MIB)
         """By archive: the size of its last rendering, if that was large."""
-        self._rendering_large = asyncio.Lock()
+        self._large_place = FairSlots(1)
 
     async def render(self, job: HelmJob, capabilities: Capabilities) -> Rendered:
         """All objects that would be applied. Raises RenderError; ChartError if the cached chart was changed."""
@@ -74,7 +74,8 @@ class HelmRenderer:
 
         Charts that are known to be large are rendered one at a time.
         """
-        async with self._rendering_large if job.chart.archive in self._large_charts else nullcontext():
+        is_large = job.chart.archive in self._large_charts
+        async with self._large_place.taken(job.namespace) if is_large else nullcontext():
             manifests = await self._run_helm(job, capabilities, apis)
         if manifests.size >= LARGE_BYTES:
             self._large_charts[job.chart.archive] = manifests.size
@@ -95,7 +96,7 @@ class HelmRenderer:
                 return await self._template(job, folder, capabilities.kube_version, apis)
 
     async def _template(self, job: HelmJob, folder: Path, kube_version: str, apis: frozenset[str]) -> Manifests:
-        """The rendered chart as text. Raises RenderError."""
+        """The rendered chart. Raises RenderError."""
         args = [
             "template",
             job.helm_release,

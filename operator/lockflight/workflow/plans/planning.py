@@ -127,7 +127,7 @@ async def _make_plan(
             "images": sorted(kept),
         }
     )
-    async with deps.plan_cache.making(key):
+    async with deps.plan_cache.making(key), deps.working_on(target):
         cached = deps.plan_cache.get(key)
         if cached is not None and cached.images.apply_to(release, deps.clock.now()):
             return cached

@@ -1,13 +1,16 @@
 """The state of this process, by owner. All of it can be lost: a new process starts without it."""
 
 import asyncio
-from collections import OrderedDict, defaultdict
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+import sys
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, MutableMapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, TypeVar
 
+from lockflight.memory import MIB
+from lockflight.memory.caches import PackedCache, SizedCache, size_of
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.rbac import Holding
 from lockflight.policy.access.selftest import AdmissionStatus
@@ -25,7 +28,8 @@ Objects = Sequence[Mapping[str, Any]]
 
 READ_AGAIN_AFTER: Final = timedelta(seconds=30)
 """How long RBAC objects and data class labels are used for anything but the final evaluation of the gates."""
-_MAX_SNAPSHOTS: Final = 4096
+_MAX_SNAPSHOT_BYTES: Final = 48 * MIB
+_MAX_APPLIED_BYTES: Final = 16 * MIB
 
 
 def _recent(entry: tuple[datetime, V] | None, now: datetime) -> V | None:
@@ -142,7 +146,7 @@ class Comparisons:
     """The regular comparison: what it compares live objects with, and which namespaces it takes out of turn."""
 
     def __init__(self) -> None:
-        self._applied: dict[tuple[str, str], tuple[Mapping[str, Any], ...]] = {}
+        self._applied: MutableMapping[tuple[str, str], tuple[Mapping[str, Any], ...]] = PackedCache(_MAX_APPLIED_BYTES)
         self._urgent: dict[str, TargetNamespace] = {}
         self.requested = asyncio.Event()
 
@@ -250,22 +254,24 @@ class ClusterTest:
 DataClasses = Mapping[Ref, str] | PlanProblem
 
 
+def _snapshot_size(snapshot: Snapshot) -> int:
+    """Without Lockflight's objects and what is derived from them, which it shares with the store."""
+    read = (snapshot.plan, snapshot.running_footprints, snapshot.revisions, snapshot.drift, snapshot.ladder)
+    return sys.getsizeof(snapshot) + size_of(read) + sum(map(_snapshot_size, snapshot.other_clusters))
+
+
 class LastSeen:
     """What was last read from the clusters, so that it is not read again and changes are noticed."""
 
     def __init__(self) -> None:
-        self._snapshots: OrderedDict[str, Snapshot] = OrderedDict()
+        self._snapshots: MutableMapping[str, Snapshot] = SizedCache(_MAX_SNAPSHOT_BYTES, size=_snapshot_size)
         self._data_classes: dict[tuple[str, tuple[Ref, ...]], tuple[datetime, DataClasses]] = {}
         self._guards: dict[str, frozenset[str]] = {}
         self._cluster_tests: dict[str, ClusterTest] = {}
 
     def record_snapshot(self, snapshot: Snapshot) -> None:
         """Keep what was read for a promotion that goes on waiting."""
-        uid = snapshot.promotion.metadata.uid
-        self._snapshots[uid] = snapshot
-        self._snapshots.move_to_end(uid)
-        while len(self._snapshots) > _MAX_SNAPSHOTS:
-            self._snapshots.popitem(last=False)
+        self._snapshots[snapshot.promotion.metadata.uid] = snapshot
 
     def take_snapshot(self, promotion_uid: str) -> Snapshot | None:
         """Return and forget what was read for a promotion."""

@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from lockflight.adapters.chart_archives import ChartArchives
+from lockflight.adapters.chart_eviction import ChartArchives
 from lockflight.ports.charts import PulledChart
 
 

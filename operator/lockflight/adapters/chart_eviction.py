@@ -19,6 +19,8 @@ class ChartArchives:
     def __init__(self, folder: Path, max_bytes: int = MAX_ARCHIVE_BYTES) -> None:
         self._folder = folder
         self._max_bytes = max_bytes
+        self._used: int | None = None
+        """At least the size of the folder; None until it was measured."""
         self._in_use: WeakValueDictionary[tuple[Path, str], PulledChart] = WeakValueDictionary()
 
     def hand_out(self, chart: PulledChart) -> PulledChart:
@@ -27,16 +29,19 @@ class ChartArchives:
 
     def make_room(self, size: int, being_pulled: Collection[Path]) -> None:
         """Delete archives until ``size`` more bytes fit. Those that are needed again are pulled again."""
+        if self._used is not None and self._used + size <= self._max_bytes:
+            self._used += size
+            return
         archives = []
         for path in self._folder.glob("*.tgz"):
             with suppress(FileNotFoundError):
                 archives.append((path.stat(), path))
-        excess = size + sum(stat.st_size for stat, _ in archives) - self._max_bytes
+        self._used = size + sum(stat.st_size for stat, _ in archives)
         needed = {*being_pulled, *(chart.path for chart in self._in_use.values())}
         for stat, path in sorted(archives, key=lambda archive: archive[0].st_mtime):
-            if excess <= 0:
+            if self._used <= self._max_bytes:
                 return
             if path not in needed:
                 path.unlink(missing_ok=True)
                 path.with_suffix(".json").unlink(missing_ok=True)
-                excess -= stat.st_size
+                self._used -= stat.st_size
