@@ -107,4 +107,6 @@ def test_an_add_on_is_deployed_compared_rolled_back_and_removed(stack: Stack, cl
     removed = stack.lockflight("remove", stack.name, "--env", "integration", person="jo")
     assert removed.returncode == 0, removed.stderr
     eventually(lambda: _port(stack, integration) is None, "the Service to be deleted")
-    assert not stack.get("role", f"{integration}-{stack.name}-app", "kube-system")
+    eventually(
+        lambda: not stack.get("role", f"{integration}-{stack.name}-app", "kube-system"), "the Role to be deleted"
+    )

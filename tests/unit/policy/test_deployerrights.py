@@ -176,6 +176,8 @@ def test_what_no_environment_can_allow_is_remarked() -> None:
         ("", "events", "create", None),
         ("", "pods/exec", "create", None),
         ("", "nodes", "update", None),
+        ("route.openshift.io", "routes/custom-host", "create", None),
+        ("", "Secrets", "create", None),
         ("example.org", "holes", "update", None),
         ("example.org", "mice/finalizers", "update", None),
     ],

@@ -1,5 +1,6 @@
 """What the service accounts of a chart may do: what the guard has to let them write, and their access everywhere."""
 
+import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
@@ -21,6 +22,8 @@ _OPERATIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "*": ("create", "update", "delete"),
 }
 """The guard's operations, by RBAC verb."""
+_RESOURCE: Final = re.compile(r"[a-z0-9]([-a-z0-9.]*[a-z0-9])?(/[a-z0-9]+)?")
+"""What the guard accepts. One other resource would make all lines of the annotation invalid."""
 _PROXIES: Final = frozenset({"pods/proxy", "services/proxy"})
 _NO_LINE: Final = frozenset(
     {
@@ -69,9 +72,9 @@ def guard_writers(objects: Sequence[Manifest], namespace: str, *, everywhere: bo
                 plural, slash, subresource = resource.partition("/")
                 if {plural, resource} & _NO_LINE or group in _ONLY_ASK or scopes.get((group, plural)) == "Cluster":
                     continue
-                # Only RBAC knows the subresource finalizers: no request has it.
-                if subresource != "finalizers":
-                    name = resource_name(group, plural) + slash + subresource
+                name = resource_name(group, plural) + slash + subresource
+                # No request has the subresources finalizers or custom-host: they only stand for a permission.
+                if subresource != "finalizers" and _RESOURCE.fullmatch(name):
                     operations[account, name].update(_operations(resource, texts(rule, "verbs")))
     lines: dict[tuple[str, str], list[str]] = defaultdict(list)
     for (account, name), allowed in sorted(operations.items()):
