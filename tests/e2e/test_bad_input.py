@@ -195,15 +195,25 @@ def test_any_text_and_the_largest_numbers_are_deployed(stack: Stack) -> None:
     template = """apiVersion: v1
 kind: ConfigMap
 metadata: {name: texts}
-data: {title: {{ quote .Values.title }}, limit: {{ quote .Values.limit }}}
-"""
+data:
+  title: {{ quote .Values.title }}
+  limit: {{ quote .Values.limit }}
+  folded: >
+    {
+      "a": 1
+    }"""
+
+    def edit(folder: Path) -> None:
+        _template(template)(folder)
+        (folder / "values.schema.json").write_text('{"$schema": "http://json-schema.org/schema#"}')
+
     stack.install(ONE)
-    stack.chart("1.0.0", edit=_template(template))
+    stack.chart("1.0.0", edit=edit)
     release = stack.release("1.0.0", values={"title": text, "limit": 2**63 - 1})
 
     stack.wait_for_phase(f"{release}-integration", "Succeeded")
-    deployed = stack.get("configmap", "texts", namespace=f"{stack.name}-integration")
-    assert deployed["data"] == {"title": text, "limit": "9.223372036854776e+18"}
+    deployed = stack.get("configmap", "texts", f"{stack.name}-integration")
+    assert deployed["data"] == {"title": text, "limit": "9.223372036854776e+18", "folded": '{\n  "a": 1\n}\n'}
 
 
 def test_values_that_violate_the_charts_schema_are_reported(stack: Stack) -> None:

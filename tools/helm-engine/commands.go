@@ -75,7 +75,7 @@ func upgrade(s *session, args []string) (string, error) {
 	client := action.NewUpgrade(configuration)
 	flags := newFlags()
 	files := valuesFlag(flags)
-	postRenderer := postRendererFlags(flags)
+	readImages := imagesFlags(flags)
 	flags.BoolVar(&client.Install, "install", false, "")
 	flags.BoolVar(&client.ResetValues, "reset-values", false, "")
 	flags.StringToStringVar(&client.Labels, "labels", nil, "")
@@ -95,7 +95,8 @@ func upgrade(s *session, args []string) (string, error) {
 	}
 	client.Namespace = s.namespace
 	client.WaitOptions = s.waitOptions()
-	if client.PostRenderer, err = postRenderer(); err != nil {
+	planned, err := readImages()
+	if err != nil {
 		return "", err
 	}
 	given, loaded, err := readChart(files, flags.Arg(1))
@@ -103,6 +104,9 @@ func upgrade(s *session, args []string) (string, error) {
 		return "", err
 	}
 	revisions.approve = func(rendered *releasev1.Release) error {
+		if err := configuration.KubeClient.(*kubeClient).pinImages(planned, rendered); err != nil {
+			return err
+		}
 		objects, err := objectsOf(rendered)
 		if err != nil {
 			return err
@@ -155,7 +159,6 @@ func firstInstall(upgrade *action.Upgrade, configuration *action.Configuration, 
 	install.HideNotes = upgrade.HideNotes
 	install.Description = upgrade.Description
 	install.Labels = upgrade.Labels
-	install.PostRenderer = upgrade.PostRenderer
 	install.ForceConflicts = upgrade.ForceConflicts
 	install.ServerSideApply = upgrade.ServerSideApply != "false"
 	return install

@@ -1,91 +1,141 @@
 package main
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
-	"sigs.k8s.io/kustomize/kyaml/kio"
 	"sigs.k8s.io/kustomize/kyaml/yaml"
 	kubeyaml "sigs.k8s.io/yaml"
-
-	"helm.sh/helm/v4/pkg/postrenderer"
 )
 
-// Images is Helm's post-renderer: it puts the images into a chart's manifests that the plan names. For the helm program,
-// operator/lockflight/adapters/post_renderer.py does the same. Both have to give the same revision.
+var (
+	documentStart = regexp.MustCompile(`(?m)^---`)
+	lineBreak     = regexp.MustCompile("\r\n|[\r\n\u0085\u2028\u2029]")
+	// What can stand before the text of a scalar: an anchor, a tag, and a quote or the first line of a block.
+	scalarStart = regexp.MustCompile(`^(?:[&!]\S*\s+)*(?:["']|[|>].*\s+)?`)
+)
+
+// Images puts the images into a chart's manifests that the plan names. For the helm program, the post-renderer in
+// operator/lockflight/adapters/post_renderer.py does the same. Both have to give the same objects.
+//
+// It is no post-renderer, because Helm rewrites all manifests for one, which changes some blocks of text.
 type images struct {
 	// References has what to apply instead, by image as the chart names it.
 	References map[string]string `json:"images"`
 	// CustomResources has the fields with images, by API group and kind.
 	CustomResources map[string][]string `json:"customResources"`
-	// Replaced has the images that were replaced in the current document.
-	replaced []string
+	// Found has the images to replace in the current document.
+	found []*yaml.Node
 }
 
-// PostRendererFlags reads the post-renderer as `helm upgrade` does. The only one there is takes a file.
-func postRendererFlags(flags *pflag.FlagSet) func() (postrenderer.PostRenderer, error) {
+// ImagesFlags reads the plan that `helm upgrade` gives to its post-renderer. Without one, no image is replaced.
+func imagesFlags(flags *pflag.FlagSet) func() (*images, error) {
 	name := flags.String("post-renderer", "", "")
 	file := flags.String("post-renderer-args", "", "")
-	return func() (postrenderer.PostRenderer, error) {
+	return func() (*images, error) {
+		planned := &images{}
 		if *name == "" {
-			return nil, nil
+			return planned, nil
 		}
 		content, err := os.ReadFile(*file)
-		if err != nil {
-			return nil, fmt.Errorf("the images of the plan cannot be read: %w", err)
+		if err == nil {
+			err = json.Unmarshal(content, planned)
 		}
-		planned := &images{}
-		if err := json.Unmarshal(content, planned); err != nil {
+		if err != nil {
 			return nil, fmt.Errorf("the images of the plan cannot be read: %w", err)
 		}
 		return planned, nil
 	}
 }
 
-// Run replaces images in manifests and changes nothing else. It fails if one would still be deployed by its tag.
-func (i *images) Run(rendered *bytes.Buffer) (*bytes.Buffer, error) {
-	objects, err := kio.ParseAll(rendered.String())
-	if err != nil {
-		return nil, err
+// InManifest replaces images and changes no other character. It fails if one would still be deployed by its tag.
+func (i *images) inManifest(manifest string) (string, error) {
+	if len(i.References) == 0 {
+		return manifest, nil
 	}
-	for _, object := range objects {
-		i.inDocument(object.YNode())
-		if err := i.check(object); err != nil {
-			return nil, err
+	documents := documentStart.Split(manifest, -1)
+	for index, document := range documents {
+		replaced, err := i.inText(document)
+		if err != nil {
+			return "", err
+		}
+		if err := i.check(replaced); err != nil {
+			return "", err
+		}
+		documents[index] = replaced
+	}
+	return strings.Join(documents, "---"), nil
+}
+
+func (i *images) inText(document string) (string, error) {
+	var root yaml.Node
+	if err := yaml.Unmarshal([]byte(document), &root); err != nil || len(root.Content) == 0 {
+		return document, err
+	}
+	i.found = nil
+	i.inDocument(root.Content[0])
+	// From the end, so that the positions of the others stay valid.
+	slices.SortFunc(i.found, func(one, other *yaml.Node) int {
+		return cmp.Or(other.Line-one.Line, other.Column-one.Column)
+	})
+	breaks := lineBreak.FindAllStringIndex(document, -1)
+	for _, node := range slices.Compact(i.found) {
+		start := 0
+		if node.Line > 1 {
+			start = breaks[node.Line-2][1]
+		}
+		for range node.Column - 1 {
+			_, size := utf8.DecodeRuneInString(document[start:])
+			start += size
+		}
+		start += len(scalarStart.FindString(document[start:]))
+		if rest, isLiteral := strings.CutPrefix(document[start:], node.Value); isLiteral {
+			document = document[:start] + i.References[node.Value] + rest
 		}
 	}
-	text, err := kio.StringAll(objects)
-	return bytes.NewBufferString(text), err
+	return document, nil
 }
 
 // Check reads the document as Kubernetes does, without aliases and merge keys. Nothing may be left to replace.
-func (i *images) check(document *yaml.RNode) error {
-	if len(i.References) == 0 {
-		return nil
-	}
-	written, err := document.String()
-	if err != nil {
-		return err
-	}
+func (i *images) check(document string) error {
 	var value any
-	if err := kubeyaml.Unmarshal([]byte(written), &value); err != nil {
+	if err := kubeyaml.Unmarshal([]byte(document), &value); err != nil {
 		return err
 	}
-	plain := &yaml.Node{}
-	if err := plain.Encode(value); err != nil {
-		return err
-	}
-	i.replaced = nil
-	i.inDocument(plain)
-	if len(i.replaced) > 0 {
+	i.found = nil
+	i.inDocument(nodeOf(value))
+	if len(i.found) > 0 {
 		return fmt.Errorf("image %s would be deployed by its tag, but the plan has its digest: "+
-			"write it in the chart without YAML aliases and merge keys", i.replaced[0])
+			"write it in the chart without YAML aliases, merge keys, and escapes", i.found[0].Value)
 	}
 	return nil
+}
+
+// NodeOf keeps objects, lists, and texts.
+func nodeOf(value any) *yaml.Node {
+	node := &yaml.Node{Kind: yaml.ScalarNode}
+	switch value := value.(type) {
+	case map[string]any:
+		node.Kind = yaml.MappingNode
+		for key, member := range value {
+			node.Content = append(node.Content, nodeOf(key), nodeOf(member))
+		}
+	case []any:
+		node.Kind = yaml.SequenceNode
+		for _, item := range value {
+			node.Content = append(node.Content, nodeOf(item))
+		}
+	case string:
+		node.Value = value
+	}
+	return node
 }
 
 func (i *images) inDocument(node *yaml.Node) {
@@ -93,7 +143,7 @@ func (i *images) inDocument(node *yaml.Node) {
 	i.inPods(node)
 }
 
-// InCustomResources replaces images in a custom resource, or in a list of them. Every object with items is a list.
+// InCustomResources finds images in a custom resource, or in a list of them. Every object with items is a list.
 func (i *images) inCustomResources(node *yaml.Node, version, kind string) {
 	if items := member(node, "items"); items != nil {
 		for _, item := range items.Content {
@@ -110,11 +160,11 @@ func (i *images) inCustomResources(node *yaml.Node, version, kind string) {
 		group = ""
 	}
 	for _, path := range i.CustomResources[group+"/"+kind] {
-		i.replace(node, strings.Split(path, ".")...)
+		i.find(node, strings.Split(path, ".")...)
 	}
 }
 
-// InPods replaces images in pod templates, wherever they are in an object.
+// InPods finds images in pod templates, wherever they are in an object.
 func (i *images) inPods(node *yaml.Node) {
 	node = target(node)
 	if node == nil {
@@ -134,12 +184,12 @@ func (i *images) inPods(node *yaml.Node) {
 func (i *images) inList(list *yaml.Node, path ...string) {
 	if list = target(list); list != nil && list.Kind == yaml.SequenceNode {
 		for _, item := range list.Content {
-			i.replace(item, path...)
+			i.find(item, path...)
 		}
 	}
 }
 
-func (i *images) replace(node *yaml.Node, path ...string) {
+func (i *images) find(node *yaml.Node, path ...string) {
 	for _, key := range path {
 		node = member(node, key)
 	}
@@ -147,11 +197,7 @@ func (i *images) replace(node *yaml.Node, path ...string) {
 		return
 	}
 	if reference, found := i.References[node.Value]; found && reference != node.Value {
-		i.replaced = append(i.replaced, node.Value)
-		node.Value = reference
-		if node.Style&(yaml.FoldedStyle|yaml.LiteralStyle) != 0 {
-			node.Style = yaml.DoubleQuotedStyle
-		}
+		i.found = append(i.found, node)
 	}
 }
 

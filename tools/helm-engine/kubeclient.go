@@ -22,6 +22,7 @@ type kubeClient struct {
 	history *history
 	// Rendering is set until Helm has read the manifest that it rendered, which is the first one that an upgrade reads.
 	rendering bool
+	lastBuilt built
 	// Unawaited has patterns of the form KIND/NAME for objects that need not become ready.
 	unawaited           []string
 	ignoreUnknownFields bool
@@ -61,6 +62,7 @@ func (c *kubeClient) Build(reader io.Reader, validate bool) (kube.ResourceList, 
 		return nil, err
 	}
 	objects, err := c.Client.Build(bytes.NewReader(text), validate)
+	c.lastBuilt = built{string(text), objects}
 	rendered := c.rendering
 	c.rendering = false
 	if err == nil || rendered {

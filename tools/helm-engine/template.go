@@ -63,7 +63,7 @@ func render(ctx context.Context, args []string, installed installation) (*releas
 	install.Replace = true
 	flags := newFlags()
 	files := valuesFlag(flags)
-	postRenderer := postRendererFlags(flags)
+	readImages := imagesFlags(flags)
 	kubeVersion := flags.String("kube-version", "", "")
 	apiVersions := flags.StringSlice("api-versions", common.DefaultVersionSet, "")
 	flags.StringVar(&install.Namespace, "namespace", "", "")
@@ -79,7 +79,8 @@ func render(ctx context.Context, args []string, installed installation) (*releas
 		return nil, false, fmt.Errorf("invalid kube version '%s': %w", *kubeVersion, err)
 	}
 	install.KubeVersion = version
-	if install.PostRenderer, err = postRenderer(); err != nil {
+	planned, err := readImages()
+	if err != nil {
 		return nil, false, err
 	}
 	given, loaded, err := readChart(files, flags.Arg(1))
@@ -90,7 +91,8 @@ func render(ctx context.Context, args []string, installed installation) (*releas
 	if err != nil {
 		return nil, install.IsUpgrade, err
 	}
-	return result.(*releasev1.Release), install.IsUpgrade, nil
+	rendered := result.(*releasev1.Release)
+	return rendered, install.IsUpgrade, planned.inRevision(rendered)
 }
 
 // NewFlags knows no flag yet. One that is not supported is an error, never ignored.

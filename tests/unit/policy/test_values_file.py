@@ -72,6 +72,11 @@ def test_a_number_that_helm_rounds_is_refused_only_where_no_plan_shows_it() -> N
         parse_values(text, "the Secret", 1024)
 
 
+def test_a_long_text_cannot_be_repeated_beyond_the_limit() -> None:
+    with pytest.raises(ValuesSourceError, match="more than 1024 characters once its aliases are written out"):
+        parse_values(f"a: &a {'x' * 500}\nb: [*a, *a]", "the file", 1024)
+
+
 ANY_TEXT = st.text(st.characters(codec="utf-8")) | st.text("0123456789exoy._+-\x85\u2028\n ", max_size=5)
 
 

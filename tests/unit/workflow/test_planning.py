@@ -189,3 +189,8 @@ async def test_other_chart_bytes_under_the_same_digest_are_refused(scene: Scene)
     scene.charts.archives[scene.digest] = "sha256:" + "e" * 64
     problem = await scene.problem(frozen)
     assert (problem.reason, problem.final) == ("DigestMismatch", True)
+
+
+async def test_comments_do_not_count_for_the_size_of_values(scene: Scene) -> None:
+    scene.secret("# A copy of the chart's values.yaml, with its documentation.\n" * 5000 + "replicas: 2\n---\n")
+    assert await scene.planned(where=_with_secret())

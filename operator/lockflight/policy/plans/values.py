@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import Component, Release
 from lockflight.api.schema import MOST_VALUES_LEVELS, is_nested_deeper
+from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.plans.values_file import NotAMappingError, read_values_file
 from lockflight.policy.plans.values_file import merge_values as merge_values
 from lockflight.policy.plans.yaml import Budget, YamlError
@@ -107,6 +108,9 @@ def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool = T
         raise ValuesSourceError(reasons.VALUES_UNREADABLE, f"{source} is not YAML{line}: write Helm values") from None
     if is_nested_deeper(values, MOST_VALUES_LEVELS):
         raise ValuesSourceError(reasons.VALUES_TOO_LARGE, f"{source} {_TOO_LARGE}")
+    if sum(len(scalar) for scalar in scalars(values) if isinstance(scalar, str)) > limit:
+        msg = f"{source} has more than {limit} characters once its aliases are written out: check its YAML anchors"
+        raise ValuesSourceError(reasons.VALUES_TOO_LARGE, msg)
     if secret and _has_huge_number(values):
         msg = f"{source} holds a number that JSON cannot hold exactly: put it in quotes"
         raise ValuesSourceError(reasons.VALUES_NOT_CANONICAL, msg) from None
@@ -115,6 +119,4 @@ def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool = T
 
 def _has_huge_number(value: Any) -> bool:
     """Whether a long number without quotes, such as a PIN, was rounded."""
-    if isinstance(value, dict | list):
-        return any(map(_has_huge_number, value.values() if isinstance(value, dict) else value))
-    return isinstance(value, int | float) and abs(value) >= _LARGEST_EXACT
+    return any(not isinstance(scalar, str) and abs(scalar) >= _LARGEST_EXACT for scalar in scalars(value))

@@ -39,6 +39,7 @@ class PlannedPart:
     data: tuple[DataUse, ...] = ()
 
 
+_MAX_VALUES_FILE = 1_048_576
 # Removing shorter texts would make messages unreadable.
 _SHORTEST_REDACTED = 4
 _REDACTED = "…"
@@ -198,11 +199,9 @@ async def read_sources(
         source = f"spec.valuesFrom[{number}] of {effective.name}: {name}"
         if text is None:
             raise ValuesSourceError(reasons.VALUES_MISSING, f"{source} does not exist in {stack}: create it")
-        sources.append(
-            Source(
-                name, parse_values(text, f"{source} in {stack}", deps.options.values_max_bytes), ref.kind == "Secret"
-            )
-        )
+        # The limit for values applies once they are merged, without the comments of the file.
+        limit, is_secret = max(deps.options.values_max_bytes, _MAX_VALUES_FILE), ref.kind == "Secret"
+        sources.append(Source(name, parse_values(text, f"{source} in {stack}", limit, secret=is_secret), is_secret))
     return sources
 
 
