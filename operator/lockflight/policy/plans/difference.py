@@ -18,7 +18,7 @@ from lockflight.policy.plans.whole_difference import MAX_EXCERPT, WholeChange, s
 from lockflight.policy.terms.digests import child_path, shorten_path
 from lockflight.policy.terms.placement import qualified_name
 from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, Revision
-from lockflight.policy.terms.versions import parse_version
+from lockflight.policy.terms.versions import is_same_chart_version, parse_chart_version, parse_version
 
 _NONE: Final = "nothing"
 
@@ -153,8 +153,8 @@ def compare_with_plan(running: Sequence[Footprint], plan: Plan, *, before: str, 
             replaced.append(f"component {name} {'added' if old_footprint is None else 'removed'}")
         elif old_footprint.chart != becomes.chart:
             replaced.append(f"chart of {name} {old_footprint.chart} → {becomes.chart}")
-        elif old_footprint.chart_version != becomes.chart_version:
-            step = version_step(old_footprint.chart_version, becomes.chart_version)
+        elif not is_same_chart_version(old_footprint.chart_version, becomes.chart_version):
+            step = version_step(old_footprint.chart_version, becomes.chart_version, parse_chart_version)
             charts.append(VersionChange(name, old_footprint.chart_version, becomes.chart_version, step))
         elif old_footprint.chart_digest and becomes.chart_digest and old_footprint.chart_digest != becomes.chart_digest:
             replaced.append(f"chart of {name} {old_footprint.chart_version} has different content")
@@ -249,10 +249,10 @@ def running_version(revisions: Iterable[Revision]) -> str:
     return str(max(versions)) if versions else ""
 
 
-def version_step(before: str, after: str) -> VersionStep:
+def version_step(before: str, after: str, parse: Callable[[str], semver.Version] = parse_version) -> VersionStep:
     """The size of a version change. Build metadata is ignored; a pre-release to its release is a patch."""
     try:
-        old, new = parse_version(before), parse_version(after)
+        old, new = parse(before), parse(after)
     except ValueError:
         return VersionStep.SAME if before == after else VersionStep.UNKNOWN
     if new < old:

@@ -24,6 +24,7 @@ from lockflight.policy.plans.images import images_of, repository_of
 from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.digests import shorten_path
+from lockflight.policy.terms.numbers import rounded
 from lockflight.policy.terms.placement import further_namespace, qualified_name
 from lockflight.policy.terms.plan import LABELED_KINDS, DataUse, Footprint, Hook, Ref
 
@@ -191,7 +192,7 @@ def _leaves(value: Any, pointer: str = "") -> Iterator[tuple[str, str]]:
         for index, member in enumerate(value):
             yield from _leaves(member, shorten_path(f"{pointer}/{index}"))
     elif pointer:
-        yield pointer, _footprint_digest(value)
+        yield pointer, _footprint_digest(rounded(value))
 
 
 def _plain(value: Any) -> Any:

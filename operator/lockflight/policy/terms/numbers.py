@@ -7,6 +7,11 @@ _MAX_EXACT: Final = 2**53
 _MAX_FLOAT: Final = 1e308
 
 
+def rounded(value: Any) -> Any:
+    """The value as Helm keeps it: a large integer becomes a float."""
+    return float(value) if type(value) is int and _MAX_EXACT < abs(value) < _MAX_FLOAT else value
+
+
 def is_same_number(one: Any, other: Any) -> bool:
     """Whether both are numbers, and equal or one is how Go writes the other as a float.
 
