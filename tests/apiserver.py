@@ -8,7 +8,7 @@ import base64
 import json
 import ssl
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -66,12 +66,7 @@ class ApiServer:
         headers: Mapping[str, str] | None = None,
     ) -> dict[str, Any]:
         """Send a request. Text is sent unchanged. Raises RequestRefusedError unless the status is 2xx."""
-        answer = self._pool.request(
-            method,
-            self._server + path,
-            body=body if body is None or isinstance(body, str) else json.dumps(body),
-            headers={**self._headers, "Content-Type": content, **(headers or {})},
-        )
+        answer = self.request(method, path, body, content, (headers or {}).items())
         try:
             answered: dict[str, Any] = json.loads(answer.data or b"{}")
         except ValueError:
@@ -79,6 +74,17 @@ class ApiServer:
         if answer.status >= 300:
             raise RequestRefusedError(answer.status, answered)
         return answered
+
+    def request(
+        self, method: str, path: str, body: object, content: str, headers: Iterable[tuple[str, str]]
+    ) -> urllib3.BaseHTTPResponse:
+        """The whole response, with its warnings. A header may be repeated."""
+        return self._pool.request(
+            method,
+            self._server + path,
+            body=body if body is None or isinstance(body, str) else json.dumps(body),
+            headers=_merged({**self._headers, "Content-Type": content}, headers),
+        )
 
     def get(self, kind: str, name: str, namespace: str = "") -> dict[str, Any]:
         """An object by any name of its kind that kubectl accepts; empty if it does not exist."""
@@ -146,6 +152,12 @@ class ApiServer:
 def connected(kubeconfig: Path) -> ApiServer:
     """The API server over connections that all tests share, one for each person."""
     return ApiServer(kubeconfig)
+
+
+def _merged(defaults: Mapping[str, str], headers: Iterable[tuple[str, str]]) -> urllib3.HTTPHeaderDict:
+    merged = urllib3.HTTPHeaderDict(list(headers))
+    merged.extend({name: value for name, value in defaults.items() if name not in merged})
+    return merged
 
 
 def _decoded(data: str) -> str:
