@@ -42,6 +42,7 @@ from lockflight.api.common import (
     rules,
 )
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
+from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 
 
 class Strategy(StrEnum):
@@ -425,6 +426,9 @@ class ChangePlan(Schema):
     )
     changes_problem: Annotated[str, Field(max_length=512)] | None = Field(
         None, description="Why the comparison failed."
+    )
+    immutable: Annotated[tuple[ImmutableChange, ...], Field(max_length=MAX_REPLACED)] = Field(
+        (), description="Objects with immutable fields that would change, according to a dry run."
     )
 
 

@@ -88,6 +88,7 @@ NAMESPACE_NOT_BOUND = "NamespaceNotBound"
 NAMESPACE_BOUND_ELSEWHERE = "NamespaceBoundElsewhere"
 DEPLOYER_LACKS_PERMISSIONS = "DeployerLacksPermissions"
 UNMANAGED = "Unmanaged"
+IMMUTABLE_FIELD = "ImmutableField"
 CLAIMED_BY_OTHER_APPLICATION = "ClaimedByOtherApplication"
 
 ENVIRONMENT_INVALID = "EnvironmentInvalid"

@@ -222,6 +222,8 @@ def _show_environment(row: EnvironmentDiff, change: ChangeRequest, *, whole: boo
     output.heading(change_view.environment_title(row, change))
     if row.summary:
         output.line(row.summary, 2)
+    for text in change_view.immutable_notes(row):
+        output.line(text, 2)
     if row.changes is not None and change.spec.activity is None:
         _show_fields(row.changes, change, change_view.whole_difference(row.changes) if whole else None)
     if row.secrets:

@@ -1148,6 +1148,41 @@ spec:
                       description: Name of the environment. For a bulk change, stack/environment.
                       maxLength: 253
                       type: string
+                    immutable:
+                      description: Objects with immutable fields that would change,
+                        according to a dry run.
+                      items:
+                        description: An object that the API server would create as
+                          planned, but refuses to update.
+                        properties:
+                          fields:
+                            description: The immutable fields that change, as far
+                              as the API server names them.
+                            items:
+                              maxLength: 256
+                              type: string
+                            maxItems: 8
+                            type: array
+                          object:
+                            description: Kind and name, such as StatefulSet/payments-db.
+                            maxLength: 320
+                            type: string
+                          replacement:
+                            description: 'Allowed: the object is deleted and created
+                              again. NotAllowed: the promotion does not start, because
+                              spec.replace of the release does not name the object.
+                              Never: the object holds data.'
+                            enum:
+                            - Allowed
+                            - NotAllowed
+                            - Never
+                            type: string
+                        required:
+                        - object
+                        - replacement
+                        type: object
+                      maxItems: 32
+                      type: array
                     moreChanges:
                       description: Number of changes not listed. Absent if the comparison
                         failed.

@@ -10,6 +10,7 @@ from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import PlanStatus, Promotion
 from lockflight.api.release import Release
+from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.wording import Fact, one_line, short, when
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes.bulk import with_all_targets
@@ -214,6 +215,8 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
         for e in release.spec.evidence
     ]
     evidence += [f"{e.type} {e.result} by {e.by}" for e in release.status.evidence]
+    if release.spec.replace:
+        yield Fact("may replace", ", ".join(release.spec.replace))
     yield Fact("evidence", ", ".join(evidence) or "none")
     if change_diff.counted_evidence:
         yield Fact(
@@ -258,6 +261,11 @@ def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
     if change.spec.activity is not None or change.spec.releases is not None:
         return ""
     return f"{row.running.version} runs there ({row.running.release})" if row.running else "nothing runs there"
+
+
+def immutable_notes(row: EnvironmentDiff) -> list[str]:
+    """One note for each object that cannot be updated."""
+    return [describe_immutable(change) for change in row.changes.immutable] if row.changes else []
 
 
 def field_rows(plan: ChangePlan) -> list[tuple[str, str, str, str]]:
@@ -391,6 +399,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
             "countedEvidence": dict(change_diff.counted_evidence),
         },
         "releases": [row.dump() for row in change.spec.releases or ()],
+        "mayReplace": list(change_diff.release.spec.replace or ()) if change_diff.release else [],
         "activity": change.spec.activity.dump() if change.spec.activity else None,
         "risk": change.status.risk.dump() if change.status.risk else None,
         "assessment": change.spec.risk.assessment if change.spec.risk else None,
@@ -403,6 +412,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
                 "planDigest": row.digest,
                 "summary": row.summary,
                 **_dump_changes(row.changes),
+                "immutable": [change.dump() for change in row.changes.immutable] if row.changes else [],
                 "running": row.running.dump() if row.running else None,
                 "runningPlan": row.running_plan.dump() if row.running_plan else None,
                 "planned": row.planned.dump() if row.planned else None,

@@ -24,6 +24,7 @@ _AGAIN = "lockflight -n {stack} promote {release} --env {environment}"
 
 _BY_REASON = {
     reasons.CLUSTER_SCOPED: f"disable these objects in the chart's values; {_ANOTHER_VERSION} --values FILE",
+    reasons.IMMUTABLE_FIELD: f"keep the fields, or allow the replacement; {_ANOTHER_VERSION} --replace KIND/NAME",
     reasons.RELEASE_MISSING: "abort this promotion: lockflight -n {stack} abort {name}",
     reasons.ENVIRONMENT_MISSING: "abort this promotion: lockflight -n {stack} abort {name}",
     reasons.RULE_APPROVALS_MISSING: "somebody who has the role reviews the rule, then runs the command in the message",
@@ -191,6 +192,9 @@ def summary(promotion: Promotion) -> Iterator[str]:
         yield "the operator has not processed it yet"
     elif succeeded.message:
         yield succeeded.message
+    replaced = [name for component in status.components for name in component.replaced]
+    if replaced:
+        yield f"deleted, to be created again because of immutable fields: {', '.join(replaced)}"
     open_ = authorized_step(status.steps) is not None or phase in (Phase.DEPLOYING, Phase.AWAITING_VERIFICATION)
     if open_ and status.waits_for:
         yield f"waits for: {status.waits_for}"

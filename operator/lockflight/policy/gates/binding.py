@@ -8,6 +8,8 @@ from lockflight.api.address import namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import newest_revision
+from lockflight.policy.plans.difference import join_names
+from lockflight.policy.plans.immutable import describe_obstacle
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, deployer_user
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
@@ -90,7 +92,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"Helm release {claimed_by[0]} in {target} belongs to application {claimed_by[1]}: correct releaseName "
             "in a new version",
         )
-    return passed(f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {s.stack}")
+    obstacle = describe_obstacle(s.immutable)
+    if obstacle is not None:
+        return waiting(reasons.IMMUTABLE_FIELD, obstacle, now + RECHECK_INTERVAL)
+    bound = f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {s.stack}"
+    return passed(f"{bound}; replaces {join_names(map(str, s.immutable), 5)}" if s.immutable else bound)
 
 
 def _unmanaged_release(plan: Plan, revisions: tuple[Revision, ...], adopted: Collection[str]) -> str | None:

@@ -141,7 +141,7 @@ def describe_obstacle(changes: Sequence[ImmutableChange]) -> str | None:
         options = " ".join(f"--replace {change.object}" for change in changes if change not in never)
         parts.append(
             f"the release changes immutable fields of {join_names(map(str, unnamed), 5)}: create a release that keeps "
-            f"them, or one that may delete and create the objects again, with lockflight release create … {options}"
+            f"them, or one that may delete and create the objects again, with the options {options}"
         )
     return "; ".join(parts) or None
 

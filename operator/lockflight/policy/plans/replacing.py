@@ -65,10 +65,10 @@ def _selects(workload: Manifest, labels: Mapping[str, Any]) -> bool:
 
 
 def _holds(requirement: Mapping[str, Any], labels: Mapping[str, Any]) -> bool:
-    key, operator = str(requirement.get("key")), requirement.get("operator")
+    key, operator = str(requirement.get("key")), str(requirement.get("operator"))
     if operator in ("In", "NotIn"):
         return (labels.get(key) in (requirement.get("values") or ())) == (operator == "In")
-    return (key in labels) == (operator == "Exists")
+    return key in labels if operator == "Exists" else key not in labels
 
 
 def _at(obj: Mapping[str, Any], *path: str) -> Mapping[str, Any]:

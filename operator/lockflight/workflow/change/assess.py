@@ -14,6 +14,7 @@ from lockflight.api.changerequest import MAX_ALL_CHANGES, ChangePlan, ChangeRequ
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.policy.changes import risk as policy
 from lockflight.policy.changes.risk import (
     Facts,
@@ -57,6 +58,7 @@ from lockflight.workflow.gather.definitions import live_definitions, running_wit
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
 from lockflight.workflow.gather.snapshot import changes_with_debts, possible_rehearsals
+from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of
 from lockflight.workflow.plans.rendering import redact, render
 from lockflight.workflow.runtime.caches import Planned
@@ -86,6 +88,8 @@ class Assessment:
     """The Helm revisions of the application there."""
     by_cluster: Mapping[str, "Assessment"] = field(default_factory=dict)
     """In an environment with several clusters: the assessment of each. The fields above combine them where they can."""
+    immutable: tuple[ImmutableChange, ...] = ()
+    """The objects that cannot be updated, in any cluster."""
 
     @property
     def targets(self) -> tuple[PatternTarget, ...]:
@@ -162,6 +166,7 @@ def _combine(
         summary=summary if len(summary) <= _SUMMARY else summary[: _SUMMARY - 1] + "…",
         first=not recorded and all(a.first for a in rows.values()),
         by_cluster=rows,
+        immutable=tuple(dict.fromkeys(change for a in rows.values() for change in a.immutable))[:MAX_REPLACED],
     )
 
 
@@ -194,7 +199,10 @@ async def _assess_target(
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place)
     failed, ended = failure_history(promotions, environment.metadata.name, ignored_promotions)
     tiers = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, stack)}
+    running_revisions = () if isinstance(revisions, PlanProblem) else revisions
+    immutable = await find_immutable_changes(deps, release, planned, running_revisions, fresh=False)
     facts = Facts(
+        immutable=immutable,
         tier=tier,
         delta=difference,
         irreversible=planned.plan.irreversible,
@@ -202,7 +210,6 @@ async def _assess_target(
         ended=ended,
         rehearsed=rollback_rehearsals(release, possible_rehearsals(deps, release), tiers, tier),
     )
-    running_revisions = () if isinstance(revisions, PlanProblem) else revisions
     return Assessment(
         environment=environment.metadata.name,
         application=application,
@@ -215,6 +222,7 @@ async def _assess_target(
         release=release,
         planned=planned,
         revisions=running_revisions,
+        immutable=immutable,
     )
 
 

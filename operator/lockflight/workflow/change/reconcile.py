@@ -406,7 +406,8 @@ def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessme
     before = next((plan for plan in change.status.plans if plan.environment == assessment.environment), None)
     if before is not None and assessment.environment in used_environments(change) and not change.spec.removes:
         kept_fields = {"base": before.base, "risk": before.risk, "risk_reasons": before.risk_reasons}
-        return row.with_fields(**kept_fields, summary=before.summary)
+        return row.with_fields(**kept_fields, summary=before.summary, immutable=before.immutable)
+    row = row.with_fields(immutable=assessment.immutable)
     if not controlled:
         return row.with_fields(base=assessment.base)
     reasons_ = tuple(text[:512] for text in assessment.risk.reasons[:16])

@@ -210,6 +210,7 @@ async def _make_plan(
             secrets=secret_values,
             secrets_key=deps.options.secrets_key,
             steps=external_steps(release),
+            replaceable=release.spec.replace or (),
             requires=requires_of(release),
         )
         plan = replace(
@@ -367,6 +368,7 @@ async def plan_from_history(
         rules=rules_of(effective),
         secrets=(),
         secrets_key=b"",
+        replaceable=release.spec.replace or (),
         requires=requires_of(release),
     )
     # It is unknown which recorded values came from Secrets, so all of them are kept out of messages.

@@ -1,0 +1,24 @@
+"""What approvers are told about objects whose immutable fields would change."""
+
+from lockflight.api.replacing import ImmutableChange, Replacement
+
+_RESTARTS = "Its pods are stopped first, unless the new selector matches them."
+_CONSEQUENCES = {
+    "DaemonSet": _RESTARTS,
+    "Deployment": _RESTARTS,
+    "Job": "It runs again.",
+    "Service": "It may get another address.",
+    "StatefulSet": "Its volumes are kept as they are. Its pods are stopped first, unless they fit the new selector, "
+    "service name and volumes.",
+}
+
+
+def describe_immutable(change: ImmutableChange) -> str:
+    """The object, its fields, and what the promotion will do."""
+    if change.replacement is Replacement.ALLOWED:
+        outcome = f"it will be deleted and created again. {_CONSEQUENCES.get(change.kind, '')}".rstrip()
+    elif change.replacement is Replacement.NOT_ALLOWED:
+        outcome = f"the promotion will not start. To replace it, create a release with --replace {change.object}"
+    else:
+        outcome = "the promotion will not start. It is never replaced, because its data would be lost."
+    return f"Immutable fields change in {change}: {outcome}"
