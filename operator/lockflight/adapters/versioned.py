@@ -49,8 +49,7 @@ class VersionedLists:
             return previous
         items = items_of(await self._client.get(path))
         if previous is None or _versions(items) != _versions(previous):
-            # Items in a list have no kind of their own.
-            previous = tuple({**item, "kind": kind} for item in items)
+            previous = tuple(_as_kept(item, kind) for item in items)
         self._lists[path] = previous
         return previous
 
@@ -58,6 +57,12 @@ class VersionedLists:
 async def read_versions(client: KubeClient, path: str) -> frozenset[tuple[str, str]]:
     """UID and resource version of every object in a list, without their contents. Raises PortError."""
     return _versions(items_of(await client.get(path, accept=METADATA_LIST)))
+
+
+def _as_kept(item: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
+    """With its kind, which items in a list lack, and without managedFields, which take about half of its memory."""
+    metadata = {key: value for key, value in item["metadata"].items() if key != "managedFields"}
+    return {**item, "kind": kind, "metadata": metadata}
 
 
 def _versions(items: Sequence[Mapping[str, Any]]) -> frozenset[tuple[str, str]]:
