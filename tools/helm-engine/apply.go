@@ -77,12 +77,23 @@ func (a *applier) one(target *resource.Info) error {
 		return a.clientSide(target)
 	case apierrors.IsInvalid(refusal):
 		// The manifest may exclude a field that the API server filled in, as strategy Recreate does with rollingUpdate.
-		if a.patch(target, types.StrategicMergePatchType) != nil || migrateFields(target) != nil {
+		if dropRollingUpdate(target) != nil || a.patch(target, types.StrategicMergePatchType) != nil || migrateFields(target) != nil {
 			return refusal
 		}
 		return serverSide(target)
 	}
 	return refusal
+}
+
+// DropRollingUpdate prepares a StatefulSet for the strategy OnDelete. A patch does that by itself only for a Deployment.
+func dropRollingUpdate(target *resource.Info) error {
+	strategy, _, _ := unstructured.NestedString(contentOf(target).Object, "spec", "updateStrategy", "type")
+	if kindOf(target) != "StatefulSet" || strategy != "OnDelete" {
+		return nil
+	}
+	patch := []byte(`{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}`)
+	_, err := helperFor(target).Patch(target.Namespace, target.Name, types.MergePatchType, patch, nil)
+	return err
 }
 
 // ServerSide is what Helm does with --server-side and --force-conflicts.

@@ -58,7 +58,7 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 		unawaited: *unawaited, ignoreUnknownFields: *ignoreUnknownFields,
 	}
 	client.Namespace = s.namespace
-	revisions.prepare, revisions.onlyRecorded = client.stopHooks, true
+	revisions.prepare, revisions.onlyRecorded = client.clearFailures, true
 	configuration.KubeClient = client
 	configuration.Releases = storage.Init(revisions)
 	configuration.Capabilities = s.capabilities

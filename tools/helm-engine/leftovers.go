@@ -15,7 +15,7 @@ import (
 	releasev1 "helm.sh/helm/v4/pkg/release/v1"
 )
 
-// How long a Job or a pod of a hook may take to disappear.
+// How long a Job or a pod may take to disappear.
 const hookDeletion = 2 * time.Minute
 
 // Deleting objects of these kinds deletes data, so it is never done in passing.
@@ -31,17 +31,42 @@ func (c *kubeClient) leftovers(original, target kube.ResourceList) (kube.Resourc
 			return nil, err
 		}
 		for _, info := range objects.Difference(original).Difference(target).Difference(found) {
-			// The revision may have failed because the deployer must not touch the object.
-			if slices.Contains(kindsWithData, kindOf(info)) || info.Get() != nil {
-				continue
-			}
-			owner := contentOf(info).GetAnnotations()
-			if owner["meta.helm.sh/release-name"] == failed.Name && owner["meta.helm.sh/release-namespace"] == failed.Namespace {
+			if !slices.Contains(kindsWithData, kindOf(info)) && belongsTo(failed, info) {
 				found.Append(info)
 			}
 		}
 	}
 	return found, nil
+}
+
+// BelongsTo reads the live object, and tells whether Helm applied it for this release. The revision may have failed because
+// the deployer must not touch it.
+func belongsTo(revision *releasev1.Release, info *resource.Info) bool {
+	if info.Get() != nil {
+		return false
+	}
+	owner := contentOf(info).GetAnnotations()
+	return owner["meta.helm.sh/release-name"] == revision.Name && owner["meta.helm.sh/release-namespace"] == revision.Namespace
+}
+
+// ClearFailures removes what would make this action fail like the one before.
+func (c *kubeClient) clearFailures() error {
+	return errors.Join(c.stopHooks(), c.clearFailedJobs())
+}
+
+// ClearFailedJobs deletes the failed Jobs of failed revisions, so that they run again if the next one has them, too.
+func (c *kubeClient) clearFailedJobs() error {
+	var jobs kube.ResourceList
+	for _, failed := range c.history.failedSinceDeployed() {
+		objects, err := c.buildRecorded(failed.Manifest, false)
+		if err != nil {
+			return err
+		}
+		jobs = append(jobs, objects.Difference(jobs).Filter(func(info *resource.Info) bool {
+			return kindOf(info) == "Job" && belongsTo(failed, info) && jobStatus(contentOf(info)).Status == status.FailedStatus
+		})...)
+	}
+	return c.deleteAndWait(jobs)
 }
 
 // StopHooks deletes the Jobs and pods of hooks that Helm gave up on and that are still running, such as a migration that
@@ -104,7 +129,7 @@ func (c *kubeClient) deleteAndWait(objects kube.ResourceList) error {
 		_, err := helper.DeleteWithOptions(info.Namespace, info.Name, &metav1.DeleteOptions{PropagationPolicy: &background})
 		for err == nil {
 			if _, err = helper.Get(info.Namespace, info.Name); err == nil && time.Now().After(deadline) {
-				err = errors.New("it is left from an earlier run of the hook, and is still being deleted")
+				err = errors.New("it is left from an earlier run, and is still being deleted")
 			}
 			if err == nil {
 				pause(c.session.ctx)

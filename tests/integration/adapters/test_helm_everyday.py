@@ -17,6 +17,7 @@ from lockflight.adapters.target import LiveObjects
 from lockflight.api.release import Chart
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.live.facts import autoscaled, ref_of
+from lockflight.policy.live.manifest_comparison import compare_with_manifests
 from lockflight.policy.plans.definitions import DIGEST_LABEL, as_manifest
 from lockflight.policy.terms.plan import deployer_user
 from lockflight.ports.charts import PulledChart
@@ -265,6 +266,11 @@ async def test_a_failed_hook_runs_again_although_its_job_was_kept(app: App) -> N
     await app.deploy(config_map(), job(hook="pre-upgrade"))
 
 
+async def test_a_failed_job_runs_again_with_the_next_release(app: App) -> None:
+    await app.fail(job(CRASHES))
+    await app.deploy(job())
+
+
 async def test_a_hook_that_timed_out_does_not_go_on_after_the_rollback(app: App) -> None:
     await app.deploy(config_map())
     await app.fail(config_map(), job(NEVER_READY, "pre-upgrade"), timeout=BRIEFLY)
@@ -304,6 +310,32 @@ async def test_objects_that_by_design_do_not_become_ready_are_not_waited_for(app
     assert app.get("persistentvolumeclaim", "backups")["status"]["phase"] == "Pending"
     missing_class = {**backups, "metadata": {"name": "lost"}, "spec": {**spec, "storageClassName": "none"}}
     assert "PersistentVolumeClaim" in await app.fail(missing_class, timeout=BRIEFLY)
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec"),
+    [
+        ("DaemonSet", {"updateStrategy": {"type": "OnDelete"}}),
+        ("StatefulSet", {"updateStrategy": {"type": "OnDelete"}}),
+        ("StatefulSet", {"replicas": 2, "updateStrategy": {"rollingUpdate": {"partition": 1}}}),
+        ("Deployment", {"paused": True}),
+    ],
+    ids=["DaemonSet", "StatefulSet", "partition", "paused"],
+)
+async def test_pods_that_by_design_keep_an_earlier_template_are_no_difference(
+    app: App, client: KubeClient, kind: str, spec: Manifest
+) -> None:
+    async def differences(manifest: Manifest) -> list[str]:
+        live = await LiveObjects(client).read(app.namespace, [ref_of(manifest)], pods=True)
+        assert live.pods
+        return [found.pod for found in compare_with_manifests([manifest], live.objects, live.pods) if found.pod]
+
+    first, second = workload(kind, replicas=spec.get("replicas")), workload(kind, pod(args=["--new"]), **spec)
+    first["spec"] = {key: value for key, value in first["spec"].items() if value}
+    await app.deploy(first)
+    assert await differences(second), "pods of the current template are compared"
+    await app.deploy(second)
+    assert await differences(second) == []
 
 
 async def test_a_job_that_is_deleted_after_its_end_has_completed(app: App) -> None:

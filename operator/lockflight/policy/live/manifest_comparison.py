@@ -31,6 +31,7 @@ from lockflight.policy.live.facts import (
     ref_of,
 )
 from lockflight.policy.live.ignored import ABSENT, Pair, changes_what_runs, is_ignored
+from lockflight.policy.live.rollouts import may_be_outdated
 from lockflight.policy.terms.digests import IgnoredFields, canonical_digest, child_path, to_pointer
 from lockflight.policy.terms.plan import Ref
 
@@ -455,7 +456,7 @@ def compare_with_manifests(
         found = _not_accepted(desired, live_object, ((pair, is_ignored(pair, ignored)) for pair in pairs))
         result += (replace(difference, ref=ref) for difference in found)
         for pod in pods:
-            if _made_from_template(ref, pod):
+            if _made_from_template(ref, pod) and not may_be_outdated(live_object, pod):
                 result += _in_pod(desired, pod, injected, ignored)
     return tuple(map(_has_known_writer, result[:_MOST_DIFFERENCES]))
 
