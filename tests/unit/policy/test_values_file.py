@@ -55,6 +55,8 @@ def test_a_block_at_the_end_gets_the_line_break_that_helm_adds() -> None:
     ("content", "words", "line"),
     [
         ("a: 1\ntitle: Füße\n".encode("cp1252"), "save it as UTF-8", 2),
+        (b"image:\n\ttag: v1\n", "indented with a tab", 2),
+        ("a: 1\nb:\xa0text\nc: 3\n".encode(), "no-break space", 2),
         (b"a: 1\n---\nb: [\n", "did not find expected node content", 4),
         (b"a: 1\n---\nb: !!binary /w==\n", "not text in Base64", 3),
     ],

@@ -9,7 +9,7 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import Component, Release
 from lockflight.api.schema import MOST_VALUES_LEVELS, is_nested_deeper
 from lockflight.policy.plans.stand_ins import scalars
-from lockflight.policy.plans.values_file import NotAMappingError, read_values_file
+from lockflight.policy.plans.values_file import InvisibleCauseError, NotAMappingError, read_values_file
 from lockflight.policy.plans.values_file import merge_values as merge_values
 from lockflight.policy.plans.yaml import Budget, YamlError
 from lockflight.policy.terms.plan import PlanProblem
@@ -105,7 +105,8 @@ def parse_values(text: str | bytes, source: str, limit: int, *, secret: bool = T
         if problem.limit:
             raise ValuesSourceError(reasons.VALUES_TOO_LARGE, f"{source} {_TOO_LARGE}") from None
         line = f", line {problem.line}" if problem.line else ""
-        raise ValuesSourceError(reasons.VALUES_UNREADABLE, f"{source} is not YAML{line}: write Helm values") from None
+        advice = problem if isinstance(problem, InvisibleCauseError) else "write Helm values"
+        raise ValuesSourceError(reasons.VALUES_UNREADABLE, f"{source} is not YAML{line}: {advice}") from None
     if is_nested_deeper(values, MOST_VALUES_LEVELS):
         raise ValuesSourceError(reasons.VALUES_TOO_LARGE, f"{source} {_TOO_LARGE}")
     if sum(len(scalar) for scalar in scalars(values) if isinstance(scalar, str)) > limit:

@@ -15,6 +15,10 @@ _ENCODINGS: Final = (
 )
 _SPECIAL_IN_YAML: Final = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 """JSON allows these characters in a string. YAML refuses them, or takes them for line breaks."""
+_INVISIBLE: Final = (
+    (re.compile(r"^ *\t"), "it is indented with a tab: use spaces"),
+    (re.compile("^[ -]*\xa0|^[^:#]*:\xa0"), "it has a no-break space, as in text from a web page: use a normal space"),
+)
 _MAX_SIMPLE_KEY: Final = 1000
 """YAML looks for the colon after a key within 1024 characters, unless a question mark announces the key."""
 
@@ -23,16 +27,37 @@ class NotAMappingError(YamlError):
     """A document of a values file is a list or a single value."""
 
 
+class InvisibleCauseError(YamlError):
+    """The cause cannot be seen in an editor. The message quotes nothing."""
+
+
 def read_values_file(content: str | bytes, budget: Budget | None = None) -> dict[str, Any]:
     """The values of all documents, merged in order. An empty file has none. Raises YamlError."""
+    text = decode_text(content)
+    try:
+        documents = list(read_documents(text, budget, any_tag=True))
+    except YamlError as error:
+        raise _invisible_cause(text, error) or error from None
     values: dict[str, Any] = {}
-    for document in read_documents(decode_text(content), budget, any_tag=True):
+    for document in documents:
         if isinstance(document, dict):
             values = merge_values(values, document)
         elif document is not None:
             msg = f"values must be a mapping, not {type(document).__name__}"
             raise NotAMappingError(msg)
     return values
+
+
+def _invisible_cause(text: str, error: YamlError) -> InvisibleCauseError | None:
+    """Looks at the line of the error and the one before, because the parser may notice it late."""
+    if error.line is None or error.limit:
+        return None
+    lines = text.split("\n")[: error.line]
+    for number, line in list(enumerate(lines, 1))[-2:]:
+        for pattern, message in _INVISIBLE:
+            if pattern.search(line):
+                return InvisibleCauseError(message, number)
+    return None
 
 
 def decode_text(content: str | bytes) -> str:
@@ -43,7 +68,7 @@ def decode_text(content: str | bytes) -> str:
             content = content.decode(encoding)
         except UnicodeDecodeError as error:
             msg = "it is not text in UTF-8 or UTF-16: save it as UTF-8"
-            raise YamlError(msg, error.object.count(b"\n", 0, error.start) + 1) from None
+            raise InvisibleCauseError(msg, error.object.count(b"\n", 0, error.start) + 1) from None
     return content.removeprefix("\ufeff").removesuffix("\n") + "\n"
 
 
