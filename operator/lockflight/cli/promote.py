@@ -7,6 +7,7 @@ from itertools import chain
 import click
 
 from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import PROMOTION
@@ -126,12 +127,23 @@ def ensure_promotion(
         if existing is not None:
             output.note(f"{release_name} already runs in {environment_name}, but {existing}")
             if change is None and requires_change(environment):
-                new_change = app.command(f"change new --release {release_name} --env {environment_name}")
-                output.note(f"its change is used up: unless a new one is open, run {new_change}, and promote again")
+                _note_missing_change(app, release_name, environment_name)
         return created, "created"
     subject = f"{release_name} to {environment_name}"
     msg = f"somebody else keeps creating promotions of {subject}: check lockflight board, then try again"
     raise CliError(msg)
+
+
+def _note_missing_change(app: App, release: str, environment: str) -> None:
+    """Say how to get a change for deploying a release again, unless an unused one is open."""
+    for change in list_all(app, ChangeRequest, app.namespace):
+        phase = change.status.phase
+        is_used = any(use.finished and use.environment == environment for use in change.status.used_by)
+        is_for_it = change.spec.release == release and environment in change.spec.environments
+        if is_for_it and not is_used and not (phase and phase.ended):
+            return
+    command = app.command(f"change new --release {release} --env {environment} --assessment … --security-impact …")
+    output.note(f"that needs a new change: run {command}, and promote again once it is approved")
 
 
 def requires_change(environment: Environment) -> bool:

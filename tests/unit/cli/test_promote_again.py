@@ -101,6 +101,23 @@ def test_in_production_it_says_that_a_new_change_is_needed() -> None:
     result = run(api, *UAT, clock=operator(api, "Pending"))
     assert "lockflight change new --release payments-2.4.0 --env uat" in result.stderr
 
+    api = stack(tier="Production")
+    new_change = change()
+    new_change["spec"]["environments"] = ["uat"]
+    api.put(new_change)
+    assert "change new" not in run(api, *UAT, clock=operator(api, "Pending")).stderr
+
+
+def test_diff_does_not_take_the_running_secret_values_for_the_planned_ones() -> None:
+    plan = {"digest": DIGEST, "secretsDigest": DIGEST, "namespace": "payments-production"}
+    api = FakeApi(
+        release("2.4.0"),
+        environment("production", "Production", "2.4.0"),
+        promotion("2.4.0", "production", "Succeeded", plan=plan),
+        change(plans=[{"environment": "production", "digest": DIGEST}]),
+    )
+    assert "by digest: aaaaaaaaaaaa -> known once it is promoted" in run(api, "diff", "chg-1042").stdout
+
 
 @pytest.mark.parametrize(("phase", "name"), [("Review", "-2"), ("Closed", "-2"), ("Authorize", None)])
 def test_a_new_change_gets_the_next_name_if_the_first_is_over(phase: str, name: str | None) -> None:

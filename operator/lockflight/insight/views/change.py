@@ -8,7 +8,7 @@ from itertools import groupby
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.environment import Environment, TargetStatus
-from lockflight.api.promotion import PlanStatus, Promotion
+from lockflight.api.promotion import Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.wording import Fact, one_line, short, when
@@ -38,7 +38,8 @@ class EnvironmentDiff:
         before, after = (p.secrets_digest if p else None for p in (self.running_plan, self.planned))
         if not before and not after:
             return None
-        return f"Secret values, by digest: {short(before)} -> {short(after)} (recorded, not binding)"
+        planned = short(after) if self.planned is not None else "known once it is promoted"
+        return f"Secret values, by digest: {short(before)} -> {planned} (recorded, not binding)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +65,10 @@ def change_diff(
 ) -> ChangeDiff:
     """Everything that is shown about a change, from the objects of its stack."""
     plans = {p.environment: p for p in change.status.plans}
+    # An earlier promotion can have the same plan with other secret values.
+    uses = {use.promotion_uid for use in change.status.used_by}
+    waiting = (None, Phase.WAITING, Phase.ON_HOLD)
+    own_promotions = [p for p in promotions if p.metadata.uid in uses or p.status.phase in waiting]
     rows = []
     for name in with_all_targets(change).spec.environments:
         plan, running = plans.get(name), _running(environments.get(name), release)
@@ -74,7 +79,7 @@ def change_diff(
                 plan.summary if plan else "",
                 running,
                 _plan_of(promotions, uid=running.promotion_uid) if running else None,
-                _plan_of(promotions, digest=plan.digest) if plan else None,
+                _plan_of(own_promotions, digest=plan.digest) if plan else None,
                 plan,
             )
         )
