@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -15,6 +15,30 @@ from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
 
 Objects = tuple[Mapping[str, Any], ...]
+
+_KINDS: Final[Mapping[str, str]] = {
+    "v1": "ConfigMap Endpoints LimitRange Namespace PersistentVolume PersistentVolumeClaim Pod ResourceQuota Secret "
+    "Service ServiceAccount",
+    "admissionregistration.k8s.io/v1": "MutatingWebhookConfiguration ValidatingAdmissionPolicy "
+    "ValidatingAdmissionPolicyBinding ValidatingWebhookConfiguration",
+    "apiextensions.k8s.io/v1": "CustomResourceDefinition",
+    "apiregistration.k8s.io/v1": "APIService",
+    "apps/v1": "DaemonSet Deployment ReplicaSet StatefulSet",
+    "autoscaling/v1": "HorizontalPodAutoscaler",
+    "autoscaling/v2": "HorizontalPodAutoscaler",
+    "batch/v1": "CronJob Job",
+    "coordination.k8s.io/v1": "Lease",
+    "discovery.k8s.io/v1": "EndpointSlice",
+    "flowcontrol.apiserver.k8s.io/v1": "FlowSchema PriorityLevelConfiguration",
+    "networking.k8s.io/v1": "Ingress IngressClass NetworkPolicy",
+    "node.k8s.io/v1": "RuntimeClass",
+    "policy/v1": "PodDisruptionBudget",
+    "rbac.authorization.k8s.io/v1": "ClusterRole ClusterRoleBinding Role RoleBinding",
+    "scheduling.k8s.io/v1": "PriorityClass",
+    "storage.k8s.io/v1": "CSIDriver CSIStorageCapacity StorageClass",
+}
+"""What every supported cluster serves. Without a cluster, Helm knows API versions but not their kinds."""
+_APIS: Final = (*_KINDS, *(f"{version}/{kind}" for version, kinds in _KINDS.items() for kind in kinds.split()))
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +56,7 @@ class LocalChart:
         ``values`` take precedence over ``files``. Raises click.ClickException.
         """
         command = [self.helm, "template", release, self.path, "--namespace", namespace, *self.options]
+        command += [f"--api-versions={','.join(_APIS)}"]
         command += [f"--values={file}" for file in files]
         command += ["--values=-"] if values else []
         text = json.dumps(values, ensure_ascii=False) if values else None

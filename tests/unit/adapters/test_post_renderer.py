@@ -121,14 +121,14 @@ async def test_program_and_engine_apply_the_same_and_what_was_planned(
     if isinstance(chart, str):
         place = tmp_path / "chart.tgz"
         place.write_bytes(packed(templates__x_yaml={"odd": ODD, "hidden": HIDDEN}[chart]))
-    args = ["template", "shop-app", str(place), "--kube-version", "v1.37.0"]
+    args = ["template", "shop-app", str(place), "--namespace", "shop", "--kube-version", "v1.37.0"]
     raw = await run([str(HELM), *args], env=environment.isolated(), cwd=tmp_path, seconds=60, max_out=1 << 24)
     assert raw.code == 0, raw.err
     planned = read_manifest(raw.out.decode())
     references = {name: f"{name.partition('@')[0]}{DIGEST}" for obj in planned for name in images.images_of(obj)}
     references.pop("other:1", None)
     expected = images.with_images(planned, references)
-    write_plan(tmp_path / "plan.json", references, ApprovedObjects(expected, expected))
+    write_plan(tmp_path / "plan.json", references, ApprovedObjects(expected, expected), "shop")
     args += ["--post-renderer", PLUGIN, "--post-renderer-args", str(tmp_path / "plan.json")]
     by_program = await run([str(HELM), *args], env=environment.isolated(), cwd=tmp_path, seconds=60, max_out=1 << 24)
     by_engine = await engine.run(args, seconds=60, max_out=1 << 24)

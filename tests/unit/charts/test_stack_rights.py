@@ -130,6 +130,25 @@ def test_a_packaged_chart_is_rendered_with_the_namespace_and_values_of_each_envi
     assert needs_of(values, "production")["rules"][0]["resourceNames"] == ["edge-live-all-own-environment"]
 
 
+def test_objects_that_depend_on_the_cluster_or_on_an_upgrade_count(tmp_path: Path) -> None:
+    (tmp_path / "templates").mkdir()
+    (tmp_path / "Chart.yaml").write_text("{apiVersion: v2, name: careful, version: 1.0.0}")
+    conditions = {
+        "networking.k8s.io/v1/IngressClass": '.Capabilities.APIVersions.Has "networking.k8s.io/v1/IngressClass"',
+        "example.org/v1/Monitor": '.Capabilities.APIVersions.Has "example.org/v1"',
+        "v1/Endpoints": ".Release.IsUpgrade",
+    }
+    for api, condition in conditions.items():
+        version, _, kind = api.rpartition("/")
+        obj = yaml.safe_dump({"apiVersion": version, "kind": kind, "metadata": {"name": "a"}})
+        (tmp_path / f"templates/{kind}.yaml").write_text(f"{{{{ if {condition} }}}}\n{obj}{{{{ end }}}}")
+    found = needs_of(
+        printed("rights", str(tmp_path), "--stack", "edge", "--api-versions", "example.org/v1"), "production"
+    )
+    assert found["clusterResources"] == ["ingressclasses.networking.k8s.io"]
+    assert [rule["resources"] for rule in found["rules"]] == [["endpoints"], ["monitors"]]
+
+
 def test_environments_in_clusters_of_their_own_need_no_access(tmp_path: Path) -> None:
     production = {"name": "production", "tier": "Production", "spec": {"target": {"cluster": "eu"}}}
     values = {"stack": "edge", "environments": [{"name": "test", "tier": "Integration"}, production]}
