@@ -9,6 +9,7 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from tests.workflow.test_clusters import connect
+from tests.workflow.test_configuration import FROM_SECRET, store, with_login
 from tests.workflow.test_drift import look, scaled
 from tests.workflow.test_external_verification import PEN_TEST, attest
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld
@@ -91,9 +92,9 @@ async def test_approvers_see_what_changes_in_every_cluster(fake: FakeWorld) -> N
     assert [(row["object"], row["how"]) for row in plan["changes"]] == [("us: Deployment payments-app", "Added")]
 
 
-async def failed_in_us(world: FakeWorld) -> str:
+async def failed_in_us(world: FakeWorld, more: Mapping[str, Any] | None = None) -> str:
     """1.0.0 runs everywhere, and 1.1.0 only in eu, because us failed."""
-    await regions(world)
+    await regions(world, {**PRODUCTION, **(more or {})})
     await approved(world)
     await world.advance(hours=2)
     promotion = await approved(world, "1.1.0", strategy="HelmRollback")
@@ -125,6 +126,19 @@ async def test_another_try_continues_with_the_cluster_that_failed(fake: FakeWorl
     assert len(fake.helm.history("eu/payments-production", APP)) == before
     passage = (await fake.status("Release", "payments-1.1.0"))["environments"][0]
     assert passage["verifiedAt"]
+
+
+@pytest.mark.parametrize(("token", "state"), [("hunter2", "Unchanged"), ("hunter3", "Deployed")])
+async def test_another_try_repeats_a_cluster_if_a_secret_was_rotated(fake: FakeWorld, token: str, state: str) -> None:
+    fake.helm._render = with_login
+    store(fake, "token: hunter2")
+    await failed_in_us(fake, FROM_SECRET)
+    store(fake, f"token: {token}")
+    again = await fake.promote("payments-1.1.0", "production", name="again")
+    await fake.advance(seconds=10)
+    await fake.advance(hours=2)
+    assert await waves(fake, again) == {"eu": state, "us": "Deployed"}, await fake.succeeded_message(again)
+    assert (fake.helm.history("eu/payments-production", APP)[-1].values or {})["token"] == token
 
 
 async def test_a_rollback_only_concerns_the_clusters_that_have_the_release(fake: FakeWorld) -> None:

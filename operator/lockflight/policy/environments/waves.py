@@ -17,6 +17,7 @@ from lockflight.api.release import Release
 from lockflight.policy.environments.revisions import newest_revision, revision_is_verified
 from lockflight.policy.environments.targets import revisions_from_status, target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
+from lockflight.policy.plans.difference import compare_with_plan
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, short_digest
@@ -239,6 +240,8 @@ def _is_done(s: Snapshot, digest: str) -> bool:
         return False
     if isinstance(s.drift, Drift) and s.drift.digest:
         return False
+    if s.promotion.spec.action is Action.DEPLOY and _may_have_old_secrets(s, s.plan):
+        return False
     newest = [newest_revision(s.revisions, name) for name in s.release.spec.helm_releases()]
     wanted = short_digest(s.release.status.digest or "")
     return all(
@@ -250,6 +253,16 @@ def _is_done(s: Snapshot, digest: str) -> bool:
         and revision_is_verified(s, r)
         for r in newest
     )
+
+
+def _may_have_old_secrets(s: Snapshot, plan: Plan) -> bool:
+    """Whether a value from a Secret may have changed since it was deployed, which the plan's digest does not show."""
+    if not any(part.secret for part in plan.parts):
+        return False
+    if s.running_footprints is None or isinstance(s.running_footprints, PlanProblem):
+        return True
+    difference = compare_with_plan(s.running_footprints, plan, before="", after="")
+    return bool(difference.unstable) or any(change.keys for change in difference.objects)
 
 
 # Progress
