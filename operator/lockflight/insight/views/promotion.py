@@ -21,10 +21,16 @@ _ANOTHER_CHANGE = f"this change can no longer open the gate; raise a new one: {_
 _EDIT = "kubectl -n {stack} edit lfchg; then have it approved again"
 _ANOTHER_VERSION = "release a new version: lockflight -n {stack} release create"
 _AGAIN = "lockflight -n {stack} promote {release} --env {environment}"
+_ALLOW = (
+    "the platform team allows it with the output of lockflight stack rights CHART --stack-values FILE, then: "
+    f"{_AGAIN}; or change the chart's values and {_ANOTHER_VERSION} --values FILE"
+)
 
 _BY_REASON = {
     reasons.CLUSTER_SCOPED: f"disable these objects in the chart's values; {_ANOTHER_VERSION} --values FILE",
     reasons.IMMUTABLE_FIELD: f"keep the fields, or allow the replacement; {_ANOTHER_VERSION} --replace KIND/NAME",
+    reasons.NAMESPACE_NOT_ALLOWED: _ALLOW,
+    reasons.WILDCARD_ROLE: _ALLOW,
     reasons.RELEASE_MISSING: "abort this promotion: lockflight -n {stack} abort {name}",
     reasons.ENVIRONMENT_MISSING: "abort this promotion: lockflight -n {stack} abort {name}",
     reasons.RULE_APPROVALS_MISSING: "somebody who has the role reviews the rule, then runs the command in the message",
