@@ -63,8 +63,9 @@ def kind_and_name(obj: Manifest) -> str:
 
 
 def revisions_in_place(revisions: Iterable[Revision], helm_release: str) -> tuple[Revision, ...]:
-    """The revisions whose objects may be live: the deployed one, and the last one if that came later."""
-    history = sorted((r for r in revisions if r.helm_release == helm_release), key=lambda r: r.revision)
+    """The revisions whose objects may be live: the deployed one, and the last one that failed since."""
+    ended = (r for r in revisions if r.helm_release == helm_release and not r.status.pending)
+    history = sorted(ended, key=lambda r: r.revision)
     deployed = [r for r in history if r.status is HelmStatus.DEPLOYED]
     return tuple(dict.fromkeys((*deployed[-1:], *history[-1:])))
 
