@@ -33,7 +33,7 @@ def main() -> None:
         with world(applications) as w:
             table.add(_rows(w, applications, chosen))
     if "large" in chosen.only:
-        table.add(large.measure(chosen.large_charts, chosen.settle_seconds))
+        table.add(large.measure(chosen.large_charts, chosen.settle_seconds, upgrades=not chosen.no_upgrades))
     if "fleet" in chosen.only:
         table.add(fleet.measure(idle_seconds=chosen.idle_seconds))
     if "pages" in chosen.only:
@@ -46,7 +46,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--only", nargs="+", choices=PARTS, default=PARTS)
     parser.add_argument("--rounds", type=int, default=20, help="promotions one at a time")
     parser.add_argument("--at-once", type=int, nargs="*", default=[100, 1000], help="sizes of the bursts")
-    parser.add_argument("--no-upgrades", action="store_true", help="do not repeat the first burst as upgrades")
+    parser.add_argument("--no-upgrades", action="store_true", help="measure first installations only")
     parser.add_argument("--no-plain-helm", action="store_true", help="do not repeat bursts with plain Helm")
     parser.add_argument("--large-charts", type=int, default=large.COUNT, help="how many at once")
     parser.add_argument("--settle-seconds", type=int, default=large.SETTLE_SECONDS, help="wait after large charts")

@@ -17,11 +17,11 @@ _CHART = Path(__file__).with_name("large-chart")
 _CLUSTER_RESOURCES = ("customresourcedefinitions.apiextensions.k8s.io",)
 
 
-def measure(count: int = COUNT, settle_seconds: int = SETTLE_SECONDS) -> Iterator[Row]:
+def measure(count: int = COUNT, settle_seconds: int = SETTLE_SECONDS, *, upgrades: bool = True) -> Iterator[Row]:
     """The rows of the table. The peaks include planning."""
     applications = [f"app-{number:04}" for number in range(count)]
     with world(applications, chart=_CHART, cluster_resources=_CLUSTER_RESOURCES) as w:
-        for action, version in (("installed", "1.0.0"), ("upgraded", "1.0.1")):
+        for action, version in (("installed", "1.0.0"), ("upgraded", "1.0.1"))[: 2 if upgrades else 1]:
             with MemoryMeter(w.operator) as meter:
                 seconds, _, _ = promote(w, applications, version)
             yield (f"{count} large charts {action} at once", f"{seconds:.1f} s", "", "", "")
