@@ -280,11 +280,11 @@ data: {upgrade: "{{ .Release.IsUpgrade }}", known: "{{ .Capabilities.APIVersions
 
 
 @pytest.mark.parametrize(
-    ("revision", "seen"), [(1, {"upgrade": "false", "known": "true"}), (2, {"upgrade": "true", "known": "false"})]
+    ("revision", "seen"), [(1, {"upgrade": "false", "known": "true"}), (2, {"upgrade": "true", "known": "true"})]
 )
 async def test_plans_are_rendered_like_what_helm_does_next(
     renderer: Renderer, revision: int, seen: Mapping[str, str]
 ) -> None:
-    """Before the first revision, Helm installs the definitions in the folder crds."""
+    """The definitions in the folder crds are applied before every revision."""
     found = await renderer.render(revision=revision, crds__x_yaml=DEFINITION, templates__x_yaml=CURIOUS)
     assert [obj["data"] for obj in found if obj["kind"] == "ConfigMap"] == [seen]
