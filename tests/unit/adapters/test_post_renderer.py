@@ -100,8 +100,10 @@ items:
     spec: {imageName: nginx:1}
 """
 """Images that are easily overlooked."""
-# These two charts render differently each time.
-CHARTS = sorted(path for path in (ROOT / "tests/charts").iterdir() if path.name not in ("generated", "passwords"))
+# These charts render differently each time.
+CHARTS = sorted(
+    path for path in (ROOT / "tests/charts").iterdir() if path.name not in ("generated", "immutable", "passwords")
+)
 
 
 @pytest.fixture
