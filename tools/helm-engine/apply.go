@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -104,11 +105,20 @@ func serverSide(target *resource.Info) error {
 	}
 	force := true
 	helper := helperFor(target).WithFieldValidation(metav1.FieldValidationStrict)
-	applied, err := helper.Patch(target.Namespace, target.Name, types.ApplyPatchType, data, &metav1.PatchOptions{Force: &force})
+	applied, err := helper.Patch(target.Namespace, target.Name, types.ApplyPatchType, asYAML(data), &metav1.PatchOptions{Force: &force})
 	if err != nil {
 		return err
 	}
 	return target.Refresh(applied, true)
+}
+
+var specialInYAML = regexp.MustCompile(`[\x{7f}-\x{9f}\x{feff}\x{fffe}\x{ffff}]`)
+
+// AsYAML escapes the characters of JSON that the API server, which reads YAML, would refuse or take for a line break.
+func asYAML(data []byte) []byte {
+	return specialInYAML.ReplaceAllFunc(data, func(character []byte) []byte {
+		return fmt.Appendf(nil, `\u%04x`, []rune(string(character))[0])
+	})
 }
 
 // ClientSide replaces lists as a whole, because a strategic patch mixes up items that have the same key.

@@ -16,9 +16,11 @@ from kubernetes.aio import config as kube_config
 from kubernetes.aio.client import ApiClient, Configuration
 
 from lockflight.api.schema import read_json
+from lockflight.policy.plans.values_file import write_values_file
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
 
 MERGE_PATCH = "application/merge-patch+json"
+_APPLY: Final = "application/apply-patch+yaml"
 _JSON = "application/json"
 _PAGE = "500"
 _CHUNK = 16_384
@@ -314,7 +316,11 @@ class KubeClient:
             verb, url, sent, _, _ = await api.param_serialize(
                 method, target, header_params=dict(headers), auth_settings=self._auth()
             )
-            payload = dict(body) if isinstance(body, Mapping) else body
+            payload: Any = dict(body) if isinstance(body, Mapping) else body
+            if sent.get("Content-Type") == _APPLY and isinstance(body, Mapping):
+                # The server reads it as YAML, and refuses emoji as JSON escapes them. Without the charset, the library
+                # would encode the bytes again.
+                payload, sent["Content-Type"] = write_values_file(body), f"{_APPLY}; charset=utf-8"
             response = await api.call_api(
                 verb, url, sent, payload, _request_timeout=aiohttp.ClientTimeout(total=self._timeout)
             )

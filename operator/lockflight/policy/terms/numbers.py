@@ -15,7 +15,7 @@ def rounded(value: Any) -> Any:
 def is_same_number(one: Any, other: Any) -> bool:
     """Whether both are numbers, and equal or one is how Go writes the other as a float.
 
-    The API server returns a CRD's ``maximum: 9223372036854775807`` as 9223372036854776000.
+    A CRD's ``maximum: 18446744073709551615`` becomes 18446744073709552000.
     """
     if not all(type(number) in (int, float) and abs(number) < _MAX_FLOAT for number in (one, other)):
         return False
