@@ -65,6 +65,14 @@ async def test_without_the_permission_nothing_starts_and_the_fix_gets_through(ru
     assert finished.spec.facts["components"][0]["replaced"] == DB
 
 
+async def test_a_waiting_promotion_does_not_try_to_start_again(running: FakeWorld) -> None:
+    """It would reserve the target for that, and keep its fix from starting."""
+    await _promote(running, "1.1.0", {"service": "other"})
+    await running.release("1.1.1")
+    await running.settle()
+    assert _dry_runs(running) == 1
+
+
 async def test_a_named_object_that_can_be_updated_stays(running: FakeWorld) -> None:
     promotion = await _promote(running, "1.1.0", {"size": 3}, replace=DB)
     assert (await running.phase(promotion), running.cluster.deleted) == ("Succeeded", [])

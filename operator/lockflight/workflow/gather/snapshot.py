@@ -413,5 +413,6 @@ def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
         related_applications=last.related_applications,
         ladder=last.ladder,
         data_labels=last.data_labels,
+        immutable=last.immutable,
         running_releases=last.running_releases,
     )
