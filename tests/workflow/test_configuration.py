@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from lockflight.api.auditrecord import AuditAction
 from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION
 from lockflight.ports.errors import ConflictError
 from lockflight.ports.helm import HelmJob, Rendered
@@ -225,3 +226,12 @@ async def test_in_production_a_rotated_secret_is_deployed_under_a_new_change(fak
     await fake.settle()
     assert (await fake.phase("again"), deployed_token(fake, "production")) == ("Succeeded", "hunter3")
     assert await pending(fake, "production") == ("False", "")
+
+
+async def test_an_environment_with_a_large_integer_in_its_values_is_recorded_and_deployed(fake: FakeWorld) -> None:
+    """Audit records are canonical JSON, which has no such integers."""
+    await fake.environment("integration", {**INTEGRATION, "values": {"limit": 2**63 - 1}})
+    promotion = await fake.promote(await fake.release("1.0.0", values={"app": {"id": 2**60}}), "integration")
+    await fake.settle()
+    assert await fake.phase(promotion) == "Succeeded"
+    assert fake.records(AuditAction.RULES_CHANGED)

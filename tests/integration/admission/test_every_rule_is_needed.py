@@ -119,7 +119,8 @@ def test_every_rule_has_an_attack() -> None:
     silent = [
         f"{stem}: {validation['messageExpression']}"
         for stem, text in policies().items()
-        if not stem.startswith("stamp")
+        # A policy that only warns stops no attack.
+        if not stem.startswith("stamp") and documents(text)[1]["spec"]["validationActions"] != ["Warn"]
         for validation in documents(text)[0]["spec"]["validations"]
         if not any(f"{a.policy}.yaml" == stem and a.says in validation["messageExpression"] for a in ATTACKS)
         and not any(words in validation["messageExpression"] for words in STAMPED)

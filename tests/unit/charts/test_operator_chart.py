@@ -148,7 +148,7 @@ def test_settings_reach_the_operator_as_environment() -> None:
     assert container["command"] == ["python", "-m", "lockflight.main"]
     assert env["LOCKFLIGHT_ROOT_NAMESPACE"] == "lockflight-system"
     assert env["LOCKFLIGHT_PLAIN_HTTP_REGISTRIES"] == "127.0.0.1:5000,registry:80"
-    assert env["LOCKFLIGHT_CHART_MAX_BYTES"] == "1048576"
+    assert env["LOCKFLIGHT_CHART_MAX_BYTES"] == "10485760"
     assert env["LOCKFLIGHT_LOG_LEVEL"] == "debug"
 
 

@@ -14,7 +14,7 @@ from lockflight.policy import upstream
 from lockflight.policy.changes import emergency, standard
 from lockflight.policy.environments import clusters, revisions, waves
 from lockflight.policy.gates import GATES
-from lockflight.policy.plans import plan
+from lockflight.policy.plans import add_ons, plan
 from tests.documents import ROOT, examples
 
 PAGES = ROOT / "docs" / "gates"
@@ -31,7 +31,7 @@ COMMON = {
 }
 ALSO = {
     reasons.ORDER: (upstream,),
-    reasons.BINDING: (plan, revisions, clusters, waves),
+    reasons.BINDING: (plan, add_ons, revisions, clusters, waves),
     reasons.CHANGE_CONTROL: (emergency,),
     reasons.STANDARD_PATTERN: (standard,),
 }

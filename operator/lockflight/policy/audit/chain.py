@@ -113,7 +113,7 @@ def head_of(spec: AuditRecordSpec) -> Head:
 def hash_of(spec: AuditRecordSpec) -> str:
     """The hash of a record's content. Empty fields are left out, so that new fields do not change old hashes."""
     content = {key: value for key, value in spec.dump().items() if key != "hash" and value not in ("", [], {})}
-    return canonical_digest(content)
+    return canonical_digest(content, strict=True)
 
 
 def next_record(stack: str, head: Head, entry: AuditEntry, now: datetime) -> AuditRecordSpec:

@@ -33,6 +33,7 @@ from lockflight.policy.live.facts import (
 from lockflight.policy.live.ignored import ABSENT, Pair, changes_what_runs, is_ignored
 from lockflight.policy.live.rollouts import may_be_outdated
 from lockflight.policy.terms.digests import IgnoredFields, canonical_digest, child_path, to_pointer
+from lockflight.policy.terms.numbers import is_same_number
 from lockflight.policy.terms.plan import Ref
 
 Same = Callable[[Any, Any, str], bool]
@@ -310,7 +311,11 @@ def _manifest_matches(desired: Any, live: Any, _: str) -> bool:
         return desired is live
     plain_types = (str, int, float)
     if isinstance(desired, plain_types) and isinstance(live, plain_types):
-        return desired == live or normalize_quantity(str(desired)) == normalize_quantity(str(live))
+        return (
+            desired == live
+            or is_same_number(desired, live)
+            or normalize_quantity(str(desired)) == normalize_quantity(str(live))
+        )
     return False
 
 

@@ -11,12 +11,15 @@ from lockflight.api.changerequest import ChangePlan
 from lockflight.api.release import Release
 
 
-def canonical_digest(value: Any) -> str:
-    """Return ``sha256:…`` over the canonical JSON of ``value``. Raises ValueError naming the invalid field."""
+def canonical_digest(value: Any, *, strict: bool = False) -> str:
+    """Return ``sha256:…`` over the canonical JSON of ``value``. Raises ValueError naming the invalid field.
+
+    ``strict``: large integers are invalid, too, so that any implementation of RFC 8785 can check the digest.
+    """
     try:
         return "sha256:" + hashlib.sha256(rfc8785.dumps(value)).hexdigest()
     except ValueError as problem:
-        if isinstance(problem, rfc8785.IntegerDomainError):
+        if isinstance(problem, rfc8785.IntegerDomainError) and not strict:
             # RFC 8785 has no integers beyond 2^53, but CRDs do: maximum: 9223372036854775807. No JSON begins like this.
             exact = json.dumps(value, sort_keys=True, separators=(",", ":"), allow_nan=False)
             return "sha256:" + hashlib.sha256(f"exact:{exact}".encode()).hexdigest()
