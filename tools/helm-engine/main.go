@@ -32,7 +32,7 @@ import (
 const farewell = 15 * time.Second
 
 // The operator uses only an engine of the same protocol. Another one might not ask before it applies something.
-const protocol = 2
+const protocol = 3
 
 // Request is one line of input: the arguments of a helm command, the wish to cancel one, or the answer to a question.
 type request struct {

@@ -181,7 +181,7 @@ _START_SECONDS: Final = 60.0
 _LONGEST_LINE: Final = 64 * 1_048_576
 _FIRST_ERRORS: Final = 65_536
 _GRACE: Final = 20.0
-_PROTOCOL: Final = 2
+_PROTOCOL: Final = 3
 """An engine with another protocol might apply something without asking."""
 
 
