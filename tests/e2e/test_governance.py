@@ -60,7 +60,11 @@ def _governed(stack: Stack) -> None:
     said = stack.wait_for_gate(promotion, "Rules", "RuleApprovalsMissing", words=f"Environment {ROOT}/uat")
     assert f"Environment {stack.name}/uat" in said
 
-    _approve(stack, "lfenv", "uat", "alice", "bob", namespace=ROOT)
+    _approve(stack, "lfenv", "uat", "alice", namespace=ROOT)
+    # The API server cannot count approvals, and the operator says only later that governance is in force.
+    with pytest.raises(CommandFailedError, match=r"requires approvals: remove spec\.governance"):
+        stack.kubectl("delete", "lfenv", "uat", namespace=ROOT)
+    _approve(stack, "lfenv", "uat", "bob", namespace=ROOT)
     _approve(stack, "lfenv", "uat", "alice", "bob")
     stack.wait_for_phase(promotion, "AwaitingSignOff")
     with pytest.raises(CommandFailedError, match=r"requires approvals: remove spec\.governance"):

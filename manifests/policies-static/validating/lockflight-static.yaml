@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:3166fc681b4d7fdae350246eb377d0ab3164c23f24c751e7221208cd168e6f5e '
+      'sha256:076b8628eb9e573e4b094b5201273a2b6c0d9540d1d117cc934b08bd8228a08f '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -38,6 +38,12 @@ spec:
     expression: oldObject.?status.orValue({})
   - name: governed
     expression: has(variables.status.governance)
+  - name: approved
+    expression: |-
+      request.namespace == 'lockflight-system'
+      && oldObject.?spec.?governance.orValue(null) != null
+      && variables.status.?approvals.orValue(null) != null
+      && size(variables.status.approvals) > 0
   - name: name
     expression: oldObject.metadata.name
   - name: over
@@ -49,7 +55,7 @@ spec:
         && c.?observedGeneration.orValue(0) == oldObject.metadata.generation
       )
   validations:
-  - expression: variables.collector || variables.freeze || !variables.governed
+  - expression: variables.collector || variables.freeze || !(variables.governed || variables.approved)
     messageExpression: |-
       'baseline ' + variables.name
       + ' requires approvals: remove spec.governance, get that edit approved, then delete the baseline'

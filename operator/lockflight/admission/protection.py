@@ -241,6 +241,11 @@ def governance_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
                 "freeze": "request.resource.resource == 'freezewindows'",
                 "status": status,
                 "governed": "has(variables.status.governance)",
+                # Approvals put governance in force a moment before the operator writes it to the status.
+                "approved": (
+                    f"request.namespace == '{ROOT_TOKEN}' && oldObject.?spec.?governance.orValue(null) != null && "
+                    "variables.status.?approvals.orValue(null) != null && size(variables.status.approvals) > 0"
+                ),
                 "name": "oldObject.metadata.name",
                 # The freeze has ended or was lifted, and its current version is approved.
                 "over": (
@@ -251,7 +256,7 @@ def governance_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
             },
             [
                 Check(
-                    "variables.collector || variables.freeze || !variables.governed",
+                    "variables.collector || variables.freeze || !(variables.governed || variables.approved)",
                     "'baseline ' + variables.name + ' requires approvals: remove spec.governance, get that edit "
                     "approved, then delete the baseline'",
                     "Forbidden",
