@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:076b8628eb9e573e4b094b5201273a2b6c0d9540d1d117cc934b08bd8228a08f '
+      'sha256:7a6ed7760d8463bed40bbd6041c4f7dbea5d2bf645411dd039987824b719e844 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -79,7 +79,13 @@ spec:
   - expression: |-
       variables.resource != 'clusterrolebindings.rbac.authorization.k8s.io'
       || request.operation == 'DELETE'
-      || variables.subjects.all(s, s.kind == 'ServiceAccount' && s.?namespace.orValue('') == variables.home)
+      || variables.subjects.all(s,
+        s.kind == 'ServiceAccount'
+        && (
+          s.?namespace.orValue('') == variables.home
+          || s.?namespace.orValue('') == 'kube-system' && s.name == 'horizontal-pod-autoscaler'
+        )
+      )
     messageExpression: |-
       'charts can only bind cluster roles to service accounts in namespace ' + variables.home
       + ': remove other subjects from ClusterRoleBinding ' + variables.name

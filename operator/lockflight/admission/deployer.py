@@ -138,6 +138,10 @@ _LOCKFLIGHT_API = f"^[^.]+[.]{GROUP.replace('.', '[.]')}$"
 """Names of CustomResourceDefinitions and APIServices."""
 
 
+_IS_AUTOSCALER = "s.?namespace.orValue('') == 'kube-system' && s.name == 'horizontal-pod-autoscaler'"
+"""Charts that serve metrics, such as KEDA's, let Kubernetes' autoscaler read them. No release can act as it."""
+
+
 def _cluster_resources() -> list[dict[str, Any]]:
     return validating(
         "cluster-resources",
@@ -169,7 +173,8 @@ def _cluster_resources() -> list[dict[str, Any]]:
             Check(
                 "variables.resource != 'clusterrolebindings.rbac.authorization.k8s.io' || "
                 "request.operation == 'DELETE' || "
-                "variables.subjects.all(s, s.kind == 'ServiceAccount' && s.?namespace.orValue('') == variables.home)",
+                "variables.subjects.all(s, s.kind == 'ServiceAccount' && "
+                f"(s.?namespace.orValue('') == variables.home || {_IS_AUTOSCALER}))",
                 "'charts can only bind cluster roles to service accounts in namespace ' + variables.home + ': remove "
                 "other subjects from ClusterRoleBinding ' + variables.name",
                 "Forbidden",

@@ -561,6 +561,11 @@ _CLUSTER_RESOURCES: dict[str, Tries] = {
             "admin",
             _cluster_role(subject=_NEIGHBOUR),
         ),
+        (
+            "a chart that gives an account of kube-system rights in the whole cluster",
+            "admin",
+            _cluster_role(subject={**_NEIGHBOUR, "namespace": "kube-system"}),
+        ),
     ),
     "to spec.target.clusterResources": (
         ("a chart with a cluster role that its environment does not allow", "admin", _cluster_role()),

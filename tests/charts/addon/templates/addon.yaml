@@ -16,6 +16,7 @@ metadata: {name: {{ $shared }}}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $shared }}}
 subjects:
 - {kind: ServiceAccount, name: controller, namespace: {{ .Release.Namespace }}}
+- {kind: ServiceAccount, name: horizontal-pod-autoscaler, namespace: kube-system}
 {{- /* Two Roles with the same name, and different rules. */}}
 {{- range $namespace, $lease := dict .Release.Namespace $name "kube-system" "leader" }}
 ---
