@@ -45,6 +45,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/images.md",
         "docs/guard.md",
         "docs/adopt.md",
+        "docs/applying.md",
         "docs/immutable-fields.md",
         "docs/performance.md",
         "docs/runbooks/*.md",

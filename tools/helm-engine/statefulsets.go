@@ -15,6 +15,9 @@ import (
 // How often the pods of a StatefulSet are looked at while it is not ready.
 const stuckPodsInterval = 2 * time.Second
 
+// How long a pod of the revision that last worked may be unready during a rollout before it is replaced out of turn.
+const stuckAfter = time.Minute
+
 // ReplaceStuckPods deletes pods that keep a StatefulSet from rolling out, until the context ends. Its controller waits for
 // a pod to become ready before it replaces it, even if that pod is what the rollback or the fix is about. Kubernetes calls
 // the remedy a forced rollback. The pod's volumes stay.
@@ -44,7 +47,7 @@ func replaceStuckPods(ctx context.Context, clients kubernetes.Interface, namespa
 }
 
 // StuckPod returns a pod that is not ready and that the rollout is going to replace anyway; nil if there is none. A pod of
-// the revision that last worked is chosen only if it was not ready before the rollout, and while all new pods are ready.
+// the revision that last worked is chosen only while all new pods are ready, and not for a short interruption.
 func stuckPod(set *appsv1.StatefulSet, pods []corev1.Pod, began time.Time) *corev1.Pod {
 	strategy := set.Spec.UpdateStrategy
 	if strategy.Type == appsv1.OnDeleteStatefulSetStrategyType {
@@ -72,7 +75,7 @@ func stuckPod(set *appsv1.StatefulSet, pods []corev1.Pod, began time.Time) *core
 			replacing = true
 		case revision != set.Status.CurrentRevision:
 			return pod
-		case since.Before(began):
+		case since.Before(began) || time.Since(since) > stuckAfter:
 			old = pod
 		}
 	}

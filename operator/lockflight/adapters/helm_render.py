@@ -34,7 +34,7 @@ from lockflight.work_queue import FairSlots
 
 _RENDER_SECONDS = 60.0
 _RENDERINGS = 2
-_LARGEST_RENDERING = 16 * 1_048_576
+_MAX_RENDERING_BYTES = 16 * 1_048_576
 _LEFTOVER_SECONDS = 600.0
 _LOOKUP = re.compile(rb"\blookup\s+[\"`$.(]")
 
@@ -108,12 +108,12 @@ class HelmRenderer:
             "--include-crds",
             *(("--is-upgrade",) if job.revision > 1 else ()),
         ]
-        result = await self._commands.render(args, folder=folder, seconds=_RENDER_SECONDS, max_out=_LARGEST_RENDERING)
+        result = await self._commands.render(args, folder=folder, seconds=_RENDER_SECONDS, max_out=_MAX_RENDERING_BYTES)
         if result.timed_out:
             msg = f"rendering the chart took longer than {_RENDER_SECONDS:g} s: simplify its templates"
             raise RenderError(msg)
         if result.overflowed:
-            msg = f"the rendered chart is larger than {_LARGEST_RENDERING // 1_048_576} MiB: split it"
+            msg = f"the rendered chart is larger than {_MAX_RENDERING_BYTES // 1_048_576} MiB: split it"
             raise RenderError(msg)
         if result.code != 0 and ran_out_of_memory(result.err):
             msg = f"the chart needs more than {HEADROOM // 1_048_576} MiB of memory to render: check its loops"

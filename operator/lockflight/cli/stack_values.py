@@ -25,7 +25,7 @@ _SPECS: dict[Tier, dict[str, Any]] = {
     Tier.UAT: {"exit": {"signOffs": [{"role": "business"}]}},
     Tier.PRODUCTION: {"changeControl": {"normal": {"approvals": [{"role": "cab"}]}}},
 }
-_LONGEST_NAMESPACE = 63
+_MAX_NAMESPACE_LENGTH = 63
 _SIGNERS = {Tier.SYSTEM_TEST: "qa", Tier.UAT: "business"}
 
 
@@ -69,7 +69,7 @@ def _environment(tier: Tier, tiers: Sequence[Tier], stack: str, applications: Se
     before = [_NAMES[lower_tier] for lower_tier in tiers if Tier.LOCAL.rank < lower_tier.rank < tier.rank]
     spec = {"promotesFrom": before[-1:], **_SPECS.get(tier, {})}
     pattern = f"{stack}-{{application}}-{_NAMES[tier]}"
-    names_fit = all(len(pattern.replace("{application}", name)) <= _LONGEST_NAMESPACE for name in applications)
+    names_fit = all(len(pattern.replace("{application}", name)) <= _MAX_NAMESPACE_LENGTH for name in applications)
     if applications and stack not in applications and names_fit:
         # Other stacks may have an application with the same name. With an application named like the stack, the default
         # stays, so that adding applications to a stack does not move the first one to another namespace.

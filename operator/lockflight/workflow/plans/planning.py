@@ -398,8 +398,8 @@ def check_values_size(values: Mapping[str, Any] | None, source: str, limit: int)
     """Raise ChartError if the values are larger than ``limit`` bytes as JSON, or cannot be written as such."""
     try:
         size = len(json.dumps(values or {}, ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode())
-    except ValueError as problem:
-        raise ChartError(reasons.VALUES_NOT_CANONICAL, f"{source}: {problem}", final=True) from problem
+    except ValueError as error:
+        raise ChartError(reasons.VALUES_NOT_CANONICAL, f"{source}: {error}", final=True) from error
     if size > limit:
         msg = f"{source} is {size} bytes, allowed are {limit}: keep large files out of values"
         raise ChartError(reasons.VALUES_TOO_LARGE, msg, final=True)
