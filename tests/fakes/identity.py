@@ -1,5 +1,6 @@
 """An OpenID Connect provider for one person."""
 
+import asyncio
 import base64
 import hashlib
 import json
@@ -23,6 +24,8 @@ class Identity:
         self.fetched: list[str] = []
         """The grant type of every token request."""
         self.refuses = False
+        self.in_parts = False
+        """Whether tokens are sent byte by byte."""
 
     def token(self, nonce: str = "") -> str:
         """A new ID token. It is as large as one with 50 groups."""
@@ -44,7 +47,7 @@ class Identity:
         self.asked.append(query)
         raise web.HTTPSeeOther(f"{query['redirect_uri']}?code=code-{len(self.asked)}&state={query['state']}")
 
-    async def _token(self, request: web.Request) -> web.Response:
+    async def _token(self, request: web.Request) -> web.StreamResponse:
         form = await request.post()
         self.fetched.append(str(form["grant_type"]))
         if self.refuses:
@@ -55,7 +58,14 @@ class Identity:
         digest = hashlib.sha256(str(form["code_verifier"]).encode()).digest()
         assert base64.urlsafe_b64encode(digest).rstrip(b"=").decode() == asked["code_challenge"]
         answer: dict[str, Any] = {"id_token": self.token(asked["nonce"]), "refresh_token": "again"}
-        return web.json_response(answer)
+        if not self.in_parts:
+            return web.json_response(answer)
+        response = web.StreamResponse()
+        await response.prepare(request)
+        for character in json.dumps(answer):
+            await response.write(character.encode())
+            await asyncio.sleep(0)
+        return response
 
     @asynccontextmanager
     async def serving(self) -> AsyncIterator[str]:

@@ -28,6 +28,7 @@ _LOGIN: Final = "__Host-lockflight-login"
 _LOGIN_WITHIN: Final = timedelta(minutes=10)
 _MOST_LOGINS: Final = 10_000
 _TIMEOUT: Final = aiohttp.ClientTimeout(total=15)
+_MAX_ANSWER_BYTES: Final = 1024 * 1024
 _UNKNOWN_LIFE: Final = timedelta(minutes=5)
 
 
@@ -204,7 +205,7 @@ async def _json(method: str, address: str, **options: Any) -> dict[str, Any]:
             aiohttp.ClientSession(timeout=_TIMEOUT, trust_env=True) as session,
             session.request(method, address, allow_redirects=False, **options) as answer,
         ):
-            content = json.loads(await answer.content.read(1_048_576))
+            content = json.loads(await _body(answer))
     except (aiohttp.ClientError, TimeoutError, ValueError, OSError) as problem:
         msg = f"the identity provider does not answer: {problem or type(problem).__name__}"
         raise PortError(msg) from problem
@@ -213,6 +214,17 @@ async def _json(method: str, address: str, **options: Any) -> dict[str, Any]:
         msg = f"the identity provider refuses: {reason or f'HTTP {answer.status}'}"
         raise PortError(msg)
     return content
+
+
+async def _body(answer: aiohttp.ClientResponse) -> bytearray:
+    """The whole body, in however many parts it arrives. Raises PortError if it is too large."""
+    body = bytearray()
+    async for part in answer.content.iter_any():
+        body += part
+        if len(body) > _MAX_ANSWER_BYTES:
+            msg = "the answer of the identity provider is larger than 1 MiB: have it put fewer claims into tokens"
+            raise PortError(msg)
+    return body
 
 
 def _claims(token: object) -> Mapping[str, Any]:

@@ -96,6 +96,11 @@ async def test_a_decision_is_written_to_the_cluster_as_the_person_who_made_it(ap
     assert "Bearer reader" not in api.authorizations
 
 
+async def test_people_can_log_in_if_the_answer_of_the_provider_arrives_in_parts(pages: Pages) -> None:
+    pages.identity.in_parts = True
+    assert await pages.log_in(CHANGE) == CHANGE
+
+
 async def test_the_cookie_holds_a_random_name_and_no_token(pages: Pages) -> None:
     await pages.log_in()
     kept = next(line for line in pages.set if line.startswith("__Host-lockflight="))
