@@ -44,6 +44,7 @@ from lockflight.cli.options import (
     yes_option,
 )
 from lockflight.cli.stack_objects import zone_of_stack
+from lockflight.policy.approvals.required import is_person
 from lockflight.policy.changes.lifecycle import CONDITION
 from lockflight.policy.gates.rules import changes_since_approval
 
@@ -70,6 +71,8 @@ class DecisionOptions:
     yes: bool
     on_behalf_of: str | None = None
     condition: str | None = None
+    plan: str | None = None
+    """The digest of the plan that was decided on, if that was earlier or elsewhere."""
 
     @property
     def text(self) -> str | None:
@@ -81,6 +84,11 @@ class DecisionOptions:
 
 condition_option = click.option(
     "--condition", metavar="TEXT", help="Approve under this condition, which the change and the minutes show."
+)
+_plan_option = click.option(
+    "--plan",
+    metavar="DIGEST",
+    help="Decide only if this is still the plan (status.planDigest). A relay account has to give it.",
 )
 
 
@@ -107,6 +115,7 @@ def decide(
     result: str | None = None,
 ) -> Manifest | None:
     """Show the object, ask, and append the decision. None if the user declines."""
+    _check_plan(app, subject, options)
     if not app.as_data:
         subject.show()
     if not confirm(app, f"{question} as {options.role}, plan {output.short(subject.digest)}?", yes=options.yes):
@@ -129,6 +138,22 @@ def decide(
         )
         output.show_object(app, written, subject.kind.plural, message)
     return written
+
+
+def _check_plan(app: App, subject: Subject, options: DecisionOptions) -> None:
+    """Raises CliError if the decision is about another plan, or if a relay does not say which one it is about."""
+    if options.plan is None and options.on_behalf_of and not is_person(app.api.whoami().user):
+        msg = (
+            f"a relay must name the plan that {options.on_behalf_of} decided on: give --plan with the value that "
+            "status.planDigest had then"
+        )
+        raise CliError(msg)
+    if options.plan not in (None, subject.digest):
+        msg = (
+            f"the decision is for plan {options.plan!r}, but the plan of {subject.name} is {subject.digest}: it has to "
+            f"be reviewed again: {app.command(f'diff {subject.name}')}"
+        )
+        raise CliError(msg)
 
 
 def decide_on_changes(app: App, changes: Sequence[str], decision: Decision, options: DecisionOptions) -> None:
@@ -182,6 +207,7 @@ def _on_changes(name: str, decision: Decision, text: str) -> click.Command:
     @comment_option
     @(condition_option if decision == "Approved" else _unchanged)
     @behalf_option
+    @_plan_option
     @yes_option
     @command_options
     @pass_app

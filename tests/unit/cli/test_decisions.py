@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from lockflight.cli.client import Identity
 from lockflight.cli.commands import CliError
 from tests.unit.cli.fakes import DIGEST, OTHER, STACK, FakeApi, change, data, environment, promotion, release, run
 
@@ -42,6 +43,20 @@ def test_reject_and_withdraw_write_their_decision(command: str, decision: str) -
     api = _api()
     run(api, command, "chg-1042", "--role", "cab", "-y")
     assert [e["decision"] for e in _entries(api)] == [decision]
+
+
+@pytest.mark.parametrize("command", ["approve", "reject", "withdraw"])
+def test_a_relay_has_to_name_the_plan_that_was_decided_on(command: str) -> None:
+    api = _api()
+    api.whoami = lambda: Identity("system:serviceaccount:tickets:relay", ())  # type: ignore[method-assign]
+    relay = (command, "chg-1042", "--role", "cab", "--on-behalf-of", "bob", "-y")
+
+    assert "give --plan" in run(api, *relay).stderr
+    assert "has to be reviewed again" in run(api, *relay, "--plan", DIGEST).stderr
+    assert not api.writes
+
+    assert run(api, *relay, "--plan", OTHER).exit_code == 0
+    assert [(e["onBehalfOf"], e["planDigest"]) for e in _entries(api)] == [("bob", OTHER)]
 
 
 def test_the_differences_are_shown_before_the_question() -> None:
