@@ -1,6 +1,7 @@
 """Reads the pages of the documentation for tests."""
 
 import re
+import uuid
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -45,3 +46,8 @@ def examples() -> tuple[Example, ...]:
         for obj in parsed(block)
         if isinstance(obj, dict) and str(obj.get("apiVersion", "")).startswith("lockflight.dev/")
     )
+
+
+def group_ids(count):
+    """Names of groups as Entra ID puts them into tokens."""
+    return tuple(str(uuid.uuid5(uuid.NAMESPACE_OID, str(number))) for number in range(count))

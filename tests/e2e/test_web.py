@@ -18,6 +18,7 @@ from typing import Any
 from urllib.parse import urlencode
 
 import pytest
+import yaml
 from playwright.sync_api import Browser, Page
 
 from lockflight.devcluster.external import ClusterLike
@@ -26,7 +27,7 @@ from lockflight.devcluster.state import LOOPBACK, free_port
 from tests.apiserver import ApiServer, RequestRefusedError
 from tests.background import Background
 from tests.browser import browser
-from tests.documents import ROOT
+from tests.documents import ROOT, group_ids
 from tests.e2e.identity import IdentityProvider, ingress
 from tests.e2e.stack import API, Stack
 from tests.waiting import MAX_WAIT, eventually
@@ -47,7 +48,7 @@ CHAIN = [
 ]
 GROUPS = {"alice": "cab", "bob": "cab", "carol": "business", "vera": "auditors"}
 
-LogIn = Callable[[str], Page]
+LogIn = Callable[..., Page]
 
 
 @pytest.fixture(scope="module")
@@ -133,8 +134,8 @@ def chromium(
 def log_in(chromium: Browser, identity: IdentityProvider) -> LogIn:
     """Opens the pages in the cluster as a user, through the login."""
 
-    def as_(person: str) -> Page:
-        identity.person, identity.groups = person, (GROUPS[person],)
+    def as_(person: str, *more_groups: str) -> Page:
+        identity.person, identity.groups = person, (*more_groups, GROUPS[person])
         page = chromium.new_context(ignore_https_errors=True).new_page()
         page.set_default_timeout(MAX_WAIT * 1000)
         page.goto(f"https://{HOST}/")
@@ -265,6 +266,40 @@ def test_behind_a_login_proxy_the_api_server_records_the_person_and_never_the_pa
     with pytest.raises(RequestRefusedError, match="cannot patch resource"):
         account.append("lfchg", change, stack.name, "approvals", {"role": "cab", "decision": "Approved"})
     account.close()
+
+
+def test_people_in_1000_groups_decide_in_the_browser_and_in_the_terminal(
+    cluster: ClusterLike, identity: IdentityProvider, stack: Stack, log_in: LogIn, tmp_path: Path
+) -> None:
+    stack.install(CHAIN)
+    change = stack.change(f"{stack.name}-chg", stack.release("1.0.0"))
+    many = group_ids(1000)
+
+    page = log_in("alice", *many)
+    page.goto(f"https://{HOST}/changes/{stack.name}/{change}")
+    page.get_by_role("button", name="Approve").click()
+    page.get_by_text("cab: Approved by alice").wait_for()
+    page.context.close()
+
+    identity.person, identity.groups = "bob", (*many, "cab")
+    with served(cluster, identity, tmp_path, LOCKFLIGHT_WEB_LOGIN="Proxy") as process:
+        status, text = get(process, f"/changes/{stack.name}/{change}", Authorization=f"Bearer {identity.token()}")
+    assert (status, "Approve" in text) == (200, True)
+    kubeconfig = yaml.safe_load(cluster.kubeconfig("bob").read_text())
+    kubeconfig["users"][0]["user"] = {"token": identity.token()}
+    (tmp_path / "bob").write_text(yaml.safe_dump(kubeconfig))
+    approved = stack.lockflight("approve", change, "--role", "cab", "-y", f"--kubeconfig={tmp_path}/bob", person="jo")
+    assert "approved as cab by bob" in approved.stdout, approved.stderr
+
+    # The operator counts them with the stored groups, of which only the last one has the role.
+    eventually(lambda: stack.condition("lfchg", change, "Approved").get("status") == "True", "the approvals to count")
+    assert [len(entry["groups"]) for entry in stack.status("lfchg", change)["approvals"]] == [1002, 1002]
+
+    def recorded() -> list[int]:
+        records = (r["spec"] for r in stack.objects("lfaudit", namespace="lockflight-system"))
+        return [len(r["groups"]) for r in records if (r["subject"]["name"], r["action"]) == (change, "Approved")]
+
+    eventually(lambda: recorded() == [1002, 1002], "both approvals to be in the audit trail")
 
 
 def test_behind_a_proxy_people_are_who_their_token_says(

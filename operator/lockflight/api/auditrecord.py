@@ -6,7 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
-from lockflight.api.common import API_VERSION, Cel, Digest, Meta, ObjectName, Schema, Uid, rules
+from lockflight.api.common import API_VERSION, Cel, Digest, Groups, Meta, ObjectName, Schema, Uid, rules
 
 LAST_SEQUENCE = 9_999_999_999
 """The highest ten-digit sequence number."""
@@ -82,9 +82,7 @@ class AuditRecordSpec(Schema):
         None,
         description="Person who decided, as stamped by the API server. Absent: the operator, according to its rules.",
     )
-    groups: Annotated[tuple[ObjectName, ...], Field(max_length=256)] = Field(
-        (), description="Groups of the person at that time, as stamped by the API server."
-    )
+    groups: Groups = Field((), description="Groups of the person at that time, as stamped by the API server.")
     facts: Annotated[dict[str, Any], Field(json_schema_extra={"x-kubernetes-preserve-unknown-fields": True})] = Field(
         default_factory=dict, description="Facts behind the decision. docs/audit.md lists them for each action."
     )

@@ -7,7 +7,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from lockflight.api.common import SET, Comment, Label, ObjectName, Schema, Text, Time, Timeout
+from lockflight.api.common import SET, Comment, Groups, Label, ObjectName, Schema, Text, Time, Timeout
 
 
 class ActivityKind(StrEnum):
@@ -86,9 +86,7 @@ class Submission(Schema):
     role: Label = Field(description="Role in which the person submits the change.")
     comment: Comment | None = Field(None, description="Optional comment.")
     by: ObjectName | None = Field(None, description="User who submitted it. Stamped by the API server.")
-    groups: Annotated[tuple[ObjectName, ...], Field(max_length=256)] = Field(
-        (), description="Groups of the user at that time. Stamped by the API server."
-    )
+    groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(
         None, description="Generation submitted. Set automatically; any other value than the current one is refused."
     )
@@ -127,9 +125,7 @@ class Review(Schema):
         "why in summary.",
     )
     by: ObjectName | None = Field(None, description="User who reviewed it. Stamped by the API server.")
-    groups: Annotated[tuple[ObjectName, ...], Field(max_length=256)] = Field(
-        (), description="Groups of the user at that time. Stamped by the API server."
-    )
+    groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(
         None, description="Generation reviewed. Set automatically; any other value than the current one is refused."
     )

@@ -205,6 +205,9 @@ Name = Annotated[str, Field(pattern=r"^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$", min_len
 """The name of an object (DNS subdomain)."""
 
 ObjectName = Annotated[str, Field(max_length=253)]
+MAX_GROUPS = 2048
+"""Maximum number of groups of somebody who decides. All are stored, because rights are checked again with them."""
+Groups = Annotated[tuple[ObjectName, ...], Field(max_length=MAX_GROUPS)]
 """The name of an object or user as written by the operator or the API server, which need no pattern."""
 
 Comment = Annotated[str, Field(max_length=1024)]
@@ -310,9 +313,7 @@ class Decision(Schema):
     )
     comment: Comment | None = Field(None, description="Optional comment.")
     by: ObjectName | None = Field(None, description="User who decided. Stamped by the API server.")
-    groups: Annotated[tuple[ObjectName, ...], Field(max_length=256)] = Field(
-        (), description="Groups of the user at that time. Stamped by the API server."
-    )
+    groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(
         None,
         description="Generation that was decided on. Set automatically; any other value than the current one is "

@@ -4,7 +4,7 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
-from lockflight.api.common import Cel, Digest, Label, ObjectName, Schema, Text, rules
+from lockflight.api.common import Cel, Digest, Groups, Label, ObjectName, Schema, Text, rules
 
 PULL_REQUEST: Final = "pull-request"
 """The evidence type that names the reviewers of the released code."""
@@ -76,9 +76,7 @@ class EvidenceWord(Schema):
         "as JSON text.",
     )
     by: ObjectName | None = Field(None, description="User who attested it. Stamped by the API server.")
-    groups: Annotated[tuple[ObjectName, ...], Field(max_length=256)] = Field(
-        (), description="Groups of the user at that time. Stamped by the API server."
-    )
+    groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(
         None,
         description="Generation of the release. Set automatically; any other value than the current one is refused.",

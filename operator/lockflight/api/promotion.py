@@ -13,6 +13,7 @@ from lockflight.api.common import (
     Conditions,
     Decision,
     Digest,
+    Groups,
     Image,
     Label,
     Meta,
@@ -330,9 +331,7 @@ class Attestation(Schema):
     result: Literal["Passed", "Failed"] = Field(description="Passed or Failed.")
     comment: Comment | None = Field(None, description="Optional comment, such as a link to the log.")
     by: ObjectName | None = Field(None, description="User who attested. Stamped by the API server.")
-    groups: Annotated[tuple[ObjectName, ...], Field(max_length=256)] = Field(
-        (), description="Groups of the user at that time. Stamped by the API server."
-    )
+    groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(
         None,
         description="Generation of the promotion. Set automatically; any other value than the current one is refused.",

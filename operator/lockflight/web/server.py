@@ -18,6 +18,8 @@ log = structlog.get_logger()
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
+MAX_HEADER_BYTES: Final = 128 * 1024
+"""Maximum size of one header. A proxy passes on the person's token, which is 52 KB with the IDs of 1,000 groups."""
 _KEEP_ALIVE: Final = 20.0
 """Seconds after which a page without changes gets an empty message, so that proxies keep the connection."""
 _MOST_BYTES: Final = 262_144
@@ -141,7 +143,9 @@ def _live(entrance: Entrance) -> Handler:
 
 async def serve(app: web.Application, sockets: Iterable[tuple[str, int]]) -> web.AppRunner:
     """Start the server on these addresses. Raises OSError if one is in use."""
-    runner = web.AppRunner(app, access_log=None, shutdown_timeout=1.0, handler_cancellation=True)
+    runner = web.AppRunner(
+        app, access_log=None, shutdown_timeout=1.0, handler_cancellation=True, max_field_size=MAX_HEADER_BYTES
+    )
     await runner.setup()
     for host, port in sockets:
         await web.TCPSite(runner, host, port).start()
