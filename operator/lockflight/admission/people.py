@@ -20,6 +20,12 @@ MAX_ENTRIES_PER_PERSON = 4
 
 The first rejection, and the withdrawal of a valid entry, are always accepted.
 """
+MAX_GROUP_BYTES = 1_180_000
+"""Maximum size of the groups in all entries of an object, and in the withdrawals that may follow.
+
+etcd stores at most 1.5 MiB per object. The rest is left for a rejection and for what the operator writes. It is enough
+for a full list of decisions by people in 1,000 groups, if these are named by ID as in Entra ID.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -225,8 +231,18 @@ LISTS = (
 )
 
 
+def _group_bytes(row: PeopleList) -> str:
+    """The size of the groups in the list as JSON, an expression. Entries that can be withdrawn count twice."""
+    withdrawable = "true" if row.waiver else row.required_standing
+    copies = f" * ({withdrawable} ? 2 : 1)" if row.decision else ""
+    size = "size(e.?groups.orValue([]).join('\",\"'))"
+    return f"variables.becomes.?{row.field}.orValue([]).map(e, {size}{copies}).sum()"
+
+
 def _variables(row: PeopleList) -> dict[str, str]:
     plan = "".join(f".?{step}" for step in row.plan)
+    demanded = [f"variables.approves && variables.was.?{row.demands_plan}.orValue(false)"] if row.demands_plan else []
+    named_plan = " || ".join([*demanded, *(["variables.verb == 'relay'"] if row.deputies else [])])
     return {
         "user": USER,
         "groups": "request.userInfo.?groups.orValue([])",
@@ -249,10 +265,6 @@ def _variables(row: PeopleList) -> dict[str, str]:
         "approves": f"variables.judged && ({row.approves})",
         "submissions": "variables.was.?submissions.orValue([])",
         "plan": f"variables.was{plan}.orValue('')",
-        # An entry without a plan gets the current one, unless the approver must name the plan explicitly.
-        "filled": f"!variables.approves || !variables.was.?{row.demands_plan}.orValue(false)"
-        if row.demands_plan
-        else "true",
         "generation": "oldObject.metadata.generation",
         "name": "oldObject.metadata.name",
         "stack": "request.?namespace.orValue('')",
@@ -271,6 +283,9 @@ def _variables(row: PeopleList) -> dict[str, str]:
             if row.waiver
             else f"'{row.verb}'"
         ),
+        # An entry without a plan gets the current one, unless its author must name the plan. A relay always must: the
+        # person decided earlier, and the plan may have changed since.
+        "filled": f"!({named_plan})" if named_plan else "true",
         "byFunction": (f"namespaceObject.metadata.?labels[?{literal(INDEPENDENCE_LABEL)}].orValue('') == 'Function'"),
         "requester": "oldObject.?spec.?requestedBy.orValue('')",
         "standing": f"variables.old.filter(e, {row.required_standing})",
@@ -450,6 +465,13 @@ def _person(row: PeopleList) -> Iterator[Check]:
             f"'status.{row.field} has ' + string(size(variables.old)) + ' of {row.max_entries} entries, and the rest "
             "is reserved for rejections and withdrawals: create ' + variables.name + ' again under another name'",
         )
+    group_bytes = " + ".join(_group_bytes(other) for other in LISTS if other.plural == row.plural)
+    yield Check(
+        f"!variables.judged || variables.heard || {group_bytes} <= {MAX_GROUP_BYTES}",
+        "'this object has no room for another entry with ' + string(size(variables.groups)) + ' groups, and the rest "
+        "is reserved for rejections and withdrawals: create ' + variables.name + ' again under another name, or have "
+        "your identity provider send only the groups that the cluster uses'",
+    )
     yield Check(
         f"!variables.judged || variables.heard || size(variables.new.filter(e, e.?by.orValue('') == variables.user && "
         f"e.?generation.orValue(0) == variables.generation)) <= {limit}",
@@ -503,9 +525,15 @@ def _plan(row: PeopleList) -> Iterator[Check]:
         "'there is no plan yet for generation ' + string(variables.generation) + ', so you cannot "
         f"{row.action_text}: wait for it: kubectl -n ' + variables.stack + ' get {row.short_name} ' + variables.name",
     )
+    if row.deputies:
+        yield Check(
+            "!variables.judged || variables.verb != 'relay' || has(variables.entry.planDigest)",
+            '\'a relay must name the plan that was decided on: add "planDigest" with the value that status.planDigest '
+            "had when ' + variables.principal + ' decided'",
+        )
     if row.demands_plan:
         yield Check(
-            "variables.filled || has(variables.entry.planDigest)",
+            "variables.filled || variables.verb == 'relay' || has(variables.entry.planDigest)",
             '\'the risk is high, so an approval names the plan that was seen: add "planDigest":"\' + variables.plan + '
             "'\", as status.howToApprove does'",
         )

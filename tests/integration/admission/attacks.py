@@ -35,6 +35,16 @@ def _approve(**more: object) -> Act:
     return lambda world, who: world.append_entries(who, world.planned(), entry(**more))
 
 
+def _relay(person: str) -> Act:
+    return _approve(onBehalfOf=person, planDigest=digest("the plan"))
+
+
+def _fill_with_groups(world: World, who: str) -> None:
+    change = world.planned()
+    for _ in range(4):
+        world.append_entries(who, change, entry())
+
+
 def _before_the_plan(world: World, who: str) -> None:
     world.append_entries(who, world.make("changerequests"), entry())
 
@@ -465,18 +475,23 @@ _CHANGES: dict[str, _Tries] = {
         ("the right to write status and no more", "nosy", _approve()),
         ("a board member decides for another without being a deputy", "alice", _approve(onBehalfOf="bob")),
         ("a deputy decides in the deputy's own name", "dan", _approve()),
-        ("a robot of the board's role relays", "robot", _approve(onBehalfOf="bob")),
+        ("a robot of the board's role relays", "robot", _relay("bob")),
     ),
     "onBehalfOf must be another person": (
         ("a deputy of oneself", "dan", _approve(onBehalfOf="dan")),
-        ("a relay for a robot", "relay", _approve(onBehalfOf="system:serviceaccount:admission:robot")),
+        ("a relay for a robot", "relay", _relay("system:serviceaccount:admission:robot")),
     ),
+    "a relay must name the plan that was decided on": (
+        ("a relay approves whatever the plan is now", "relay", _approve(onBehalfOf="bob")),
+        ("a relay rejects whatever the plan is now", "relay", _approve(onBehalfOf="bob", decision="Rejected")),
+    ),
+    "has no room for another entry": (("filling the object with groups", "joiner", _fill_with_groups),),
     "use a service account in a separate namespace": (
-        ("a relay that whoever works in the stack could use", "insider", _approve(onBehalfOf="bob")),
+        ("a relay that whoever works in the stack could use", "insider", _relay("bob")),
     ),
     "so nobody can approve on their behalf": (
         ("a deputy approves for the requester", "dan", _approve(onBehalfOf="requester")),
-        ("a relay approves for the creator", "relay", _approve(onBehalfOf="jo")),
+        ("a relay approves for the creator", "relay", _relay("jo")),
     ),
     "only through a wildcard, as cluster administrators do": (
         ("cluster-admin by binding approves", "super", _approve()),

@@ -13,6 +13,7 @@ from lockflight.assets import asset
 from lockflight.devcluster.access import Person
 from lockflight.devcluster.external import ClusterLike, open_cluster
 from lockflight.devcluster.state import CommandFailedError
+from tests.documents import group_ids
 
 from . import attacks_archive, attacks_guard
 from .attacks_identity import TWO_LINES, decide, logged_in, requested
@@ -33,7 +34,10 @@ from .world import (
 )
 
 CRDS = asset("crds")
+CROWD = tuple(Person(f"member-{n}", ("cab", *group_ids(1000))) for n in range(4))
 PEOPLE = (
+    *CROWD,
+    Person("joiner", ("cab", *(f"{n:080}" for n in range(2000)))),
     Person("alice", ("cab",)),
     Person("bob", ("cab",)),
     Person("erin", ("ecab",)),

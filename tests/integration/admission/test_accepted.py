@@ -10,6 +10,7 @@ import yaml
 
 from lockflight.devcluster.external import ClusterLike
 
+from .conftest import CROWD
 from .world import API, MERGE_PATCH, STACK, TARGET, RefusedError, World, attempts, digest, entry, mails_to
 
 
@@ -60,12 +61,27 @@ def test_people_can_get_mails_about_their_own_decisions(world: World) -> None:
 def test_a_deputy_and_a_relay_account_can_decide_for_others(world: World) -> None:
     change = world.planned()
     world.append_entries("dan", change, entry(onBehalfOf="alice"))
-    world.append_entries("relay", change, entry(onBehalfOf="bob"))
+    world.append_entries("relay", change, entry(onBehalfOf="bob", planDigest=digest("the plan")))
 
     assert [(e["by"], e["onBehalfOf"]) for e in world.entries(change)] == [
         ("dan", "alice"),
         ("system:serviceaccount:default:relay", "bob"),
     ]
+
+
+def test_people_in_1000_groups_can_fill_a_list_and_withdraw_it_all(world: World) -> None:
+    change = world.planned()
+    approvers = [person.name for person in CROWD for _ in range(4)][:15]
+    for name in approvers:
+        world.append_entries(name, change, entry())
+    for person in CROWD:
+        world.append_entries(person.name, change, entry(decision="Withdrawn"))
+    world.append_entries(CROWD[0].name, change, entry(decision="Rejected"))
+    world.observe(change, phase="Rejected")
+
+    entries = world.entries(change)
+    assert len(entries) == 20
+    assert all(set(e["groups"]) >= set(CROWD[0].groups) for e in entries)
 
 
 def test_a_role_can_be_delegated_and_revoked(world: World) -> None:
