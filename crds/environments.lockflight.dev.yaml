@@ -1440,6 +1440,86 @@ spec:
                 description: The command that approves this rule.
                 maxLength: 2048
                 type: string
+              identities:
+                description: 'How names are attributed to persons: the values identities of the operator''s chart, if
+                  any.'
+                properties:
+                  aliases:
+                    description: Persons with names that follow no pattern.
+                    items:
+                      description: Other names of one person.
+                      properties:
+                        names:
+                          description: User names, addresses in Git, and accounts in ticket systems.
+                          items:
+                            maxLength: 160
+                            minLength: 1
+                            pattern: ^[ !#-%'-)+-;=?-~]*$
+                            type: string
+                          maxItems: 16
+                          minItems: 1
+                          type: array
+                        person:
+                          description: The person's ID, usually the email address at the company.
+                          maxLength: 160
+                          minLength: 1
+                          pattern: ^[-A-Za-z0-9._'@|=]*$
+                          type: string
+                      required:
+                      - person
+                      - names
+                      type: object
+                    maxItems: 500
+                    type: array
+                  federatedRoles:
+                    description: IAM roles whose session names an identity provider sets. * stands for any text.
+                    items:
+                      maxLength: 256
+                      pattern: ^arn:aws[-a-z]*:iam::([0-9]{12}|\*):role/[-A-Za-z0-9_+=,.@/*]*[^/ \"&<>]$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  patterns:
+                    description: Further forms of names. The first one that matches applies.
+                    items:
+                      description: Turns names of one form into IDs of persons.
+                      properties:
+                        match:
+                          description: A name with exactly one *, such as oidc-* or *@old.bank.example.
+                          maxLength: 160
+                          pattern: ^[ !#-%'-)+-;=?-~]*\*[ !#-%'-)+-;=?-~]*$
+                          type: string
+                        person:
+                          description: The person's ID, with * for what * matched, such as *@bank.example.
+                          maxLength: 160
+                          pattern: ^[-A-Za-z0-9._'@|=]*\*[-A-Za-z0-9._'@|=]*$
+                          type: string
+                      required:
+                      - match
+                      - person
+                      type: object
+                    maxItems: 16
+                    type: array
+                  programs:
+                    description: Names of programs, such as pipelines. * stands for any text.
+                    items:
+                      maxLength: 160
+                      minLength: 1
+                      pattern: ^[ !#-%'-;=?-~]+$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  shared:
+                    description: Names that several people use or that their holder can choose. * stands for any text.
+                    items:
+                      maxLength: 160
+                      minLength: 1
+                      pattern: ^[ !#-%'-;=?-~]+$
+                      type: string
+                    maxItems: 64
+                    type: array
+                type: object
+                x-kubernetes-map-type: atomic
               inUse:
                 description: 'true: the environment cannot be deleted, only retired. In tiers UAT and Production this
                   is also the case if the field is absent.'

@@ -106,7 +106,7 @@ spec:
                 items:
                   maxLength: 253
                   type: string
-                maxItems: 256
+                maxItems: 2048
                 type: array
               hash:
                 description: SHA-256 over the canonical JSON (RFC 8785) of the fields above.

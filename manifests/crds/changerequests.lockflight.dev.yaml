@@ -659,7 +659,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     onBehalfOf:
                       description: Person who made the decision, if a deputy or a relay account recorded it.
@@ -1170,7 +1170,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     outcome:
                       description: Outcome of a change, in ITIL terms.
@@ -1263,7 +1263,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     role:
                       description: Role in which the person submits the change.

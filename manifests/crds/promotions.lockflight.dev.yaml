@@ -173,7 +173,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     planDigest:
                       description: Plan of the promotion. Set automatically; any other value than the current one is refused.
@@ -687,7 +687,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     planDigest:
                       description: Plan that was decided on. Set automatically; any other value than the current one is

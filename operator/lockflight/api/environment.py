@@ -50,6 +50,7 @@ from lockflight.api.environment_rules import (
     Trust,
 )
 from lockflight.api.governance import Governance, RuleStatus
+from lockflight.api.identities import Identities
 
 
 class Require(StrEnum):
@@ -576,6 +577,9 @@ class EnvironmentStatus(RuleStatus):
     )
     running: Annotated[str, Field(max_length=65536)] | None = Field(
         None, description="Running releases, as shown by kubectl get."
+    )
+    identities: Identities | None = Field(
+        None, description="How names are attributed to persons: the values identities of the operator's chart, if any."
     )
 
 

@@ -709,7 +709,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     onBehalfOf:
                       description: Person who made the decision, if a deputy or a
@@ -1253,7 +1253,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     outcome:
                       description: Outcome of a change, in ITIL terms.
@@ -1350,7 +1350,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     role:
                       description: Role in which the person submits the change.

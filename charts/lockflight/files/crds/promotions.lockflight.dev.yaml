@@ -186,7 +186,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     planDigest:
                       description: Plan of the promotion. Set automatically; any other
@@ -719,7 +719,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     planDigest:
                       description: Plan that was decided on. Set automatically; any

@@ -692,7 +692,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     onBehalfOf:
                       description: Person who made the decision, if a deputy or a

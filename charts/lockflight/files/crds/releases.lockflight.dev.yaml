@@ -933,7 +933,7 @@ spec:
                       items:
                         maxLength: 253
                         type: string
-                      maxItems: 256
+                      maxItems: 2048
                       type: array
                     reason:
                       description: Reason. Required for a waiver.

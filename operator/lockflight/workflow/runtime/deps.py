@@ -13,6 +13,7 @@ from typing import Any, Protocol, TypeVar
 from lockflight.api.common import Tier
 from lockflight.memory.large_work import LargeWork
 from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
+from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.ports.audit import Audit
 from lockflight.ports.charts import Charts, Images, NoImages, NoSignatures, Signatures
 from lockflight.ports.clusters import Clusters, NoClusters
@@ -117,6 +118,8 @@ class Options:
     """Hosts to which notifications may be sent; empty: all public ones."""
     page_address: str = ""
     """Where people open the web pages, for links in notifications."""
+    persons: Persons = BUILT_IN
+    """How names are attributed to persons."""
 
     @property
     def own(self) -> frozenset[str]:
