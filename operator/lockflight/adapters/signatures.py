@@ -27,6 +27,11 @@ _HASHES: Final[Mapping[str, hashes.HashAlgorithm]] = {
     "secp384r1": hashes.SHA384(),
     "secp521r1": hashes.SHA512(),
 }
+# sigstore-python verifies a certificate only together with its log entry and its certificate transparency timestamp.
+_NOT_LOGGED: Final = (
+    "cannot be verified: it is keyless and has no transparency log entry, like GitHub's attestations for private "
+    "repositories. A timestamp is not enough: sign with a key in entry.trust.keys, or with a Sigstore that has a log"
+)
 _MOST_KEPT: Final = 512
 _MOST_SIGNATURES: Final = 8
 
@@ -57,8 +62,11 @@ def verify(attestation: str, trust: Trust) -> Signature:
             return UntrustedSignature("is neither a DSSE envelope nor a Sigstore bundle")
         if not str(document.get("mediaType", "")).startswith(_BUNDLE):
             return _by_key(document, trust)
-        if "publicKey" in (document.get("verificationMaterial") or {}):
+        material = document.get("verificationMaterial") or {}
+        if "publicKey" in material:
             return _by_key(document.get("dsseEnvelope") or {}, trust)
+        if not material.get("tlogEntries"):
+            return UntrustedSignature(_NOT_LOGGED)
         if trust.sigstore is None:
             return UntrustedSignature("is signed by an identity, but entry.trust has no sigstore")
         return _by_identity(attestation, trust.sigstore)

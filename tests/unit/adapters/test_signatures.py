@@ -155,6 +155,19 @@ def test_a_forged_bundle_does_not_count(forge: Callable[[dict[str, Any]], None])
     assert "cannot be verified" in refusal(bundle, by_identity())
 
 
+@pytest.mark.parametrize("log", [{}, {"tlogEntries": []}])
+def test_a_bundle_with_a_timestamp_instead_of_a_log_entry_is_refused_with_the_cause(log: dict[str, Any]) -> None:
+    bundle = HOME.bundle(SAID)
+    bundle["verificationMaterial"] = {
+        "certificate": bundle["verificationMaterial"]["certificate"],
+        "timestampVerificationData": {"rfc3161Timestamps": [{"signedTimestamp": b64(b"time")}]},
+        **log,
+    }
+    said = refusal(bundle, by_identity())
+    assert "no transparency log entry, like GitHub's attestations for private repositories" in said
+    assert "sign with a key in entry.trust.keys" in said
+
+
 def test_a_certificate_that_had_expired_when_it_signed_does_not_count() -> None:
     late = HOME.bundle(SAID, signed_at=HOME.now + timedelta(minutes=11))
     assert "cannot be verified" in refusal(late, by_identity())
