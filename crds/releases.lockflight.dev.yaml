@@ -849,7 +849,7 @@ spec:
                       maxItems: 2048
                       type: array
                     reason:
-                      description: Reason. Required for a waiver.
+                      description: Reason. Required for a waiver, and to replace your own Failed.
                       maxLength: 1024
                       pattern: \S
                       type: string
@@ -938,6 +938,11 @@ spec:
               inUse:
                 description: True while the release is running in an environment or has an unfinished promotion.
                 type: boolean
+              legacyEvidence:
+                description: How many of the first entries of evidence replace a failure even without a reason, because
+                  the release was deployed by a version of Lockflight that asked for none.
+                format: int64
+                type: integer
               observedGeneration:
                 default: 0
                 description: Generation of the spec that this status describes.

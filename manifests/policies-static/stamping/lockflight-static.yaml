@@ -33,7 +33,7 @@ spec:
   - patchType: JSONPatch
     jsonPatch:
       expression: |-
-        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:9a0b2f52ae8e2349691f2f77b2b90b31a20a4896ee283c24ef37d67afed141f0'}}]
+        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:7eca28ae398589b6cf9b8baf8486bc5955760182982aa6830f7babbdd5077c44'}}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:7a6ed7760d8463bed40bbd6041c4f7dbea5d2bf645411dd039987824b719e844 '
+      'sha256:a598efce6503037e766e12a8d37c8b711f5e4b5a6d9ca3cd5456dde270126b58 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -57,8 +57,6 @@ spec:
   - name: plan
     expression: |-
       variables.was.?plan.?digest.orValue('')
-  - name: filled
-    expression: 'true'
   - name: generation
     expression: oldObject.metadata.generation
   - name: name
@@ -84,6 +82,8 @@ spec:
   - name: verb
     expression: |-
       'sign-off'
+  - name: filled
+    expression: 'true'
   - name: requester
     expression: |-
       oldObject.?spec.?requestedBy.orValue('')
@@ -190,6 +190,19 @@ spec:
       'status.signOffs has ' + string(size(variables.old))
       + ' of 32 entries, and the rest is reserved for rejections and withdrawals: create ' + variables.name
       + ' again under another name'
+    message: refused by lockflight-people-promotions-signoffs
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || variables.heard
+      || variables.becomes.?signOffs.orValue([]).map(e,
+          size(e.?groups.orValue([]).join('","')) * (true ? 2 : 1)
+        ).sum()
+        + variables.becomes.?attestations.orValue([]).map(e, size(e.?groups.orValue([]).join('","'))).sum() <= 1180000
+    messageExpression: |-
+      'this object has no room for another entry with ' + string(size(variables.groups))
+      + ' groups, and the rest is reserved for rejections and withdrawals: create ' + variables.name
+      + ' again under another name, or have your identity provider send only the groups that the cluster uses'
     message: refused by lockflight-people-promotions-signoffs
     reason: Invalid
   - expression: |-

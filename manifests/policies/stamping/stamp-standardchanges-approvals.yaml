@@ -53,10 +53,10 @@ spec:
   - name: plan
     expression: |-
       variables.was.?planDigest.orValue('')
-  - name: filled
-    expression: 'true'
   - name: generation
     expression: oldObject.metadata.generation
+  - name: filled
+    expression: 'true'
   mutations:
   - patchType: JSONPatch
     jsonPatch:

@@ -124,6 +124,22 @@ spec:
   - expression: |-
       !variables.judged
       || variables.heard
+      || variables.becomes.?approvals.orValue([]).map(e,
+          size(e.?groups.orValue([]).join('","')) * (
+            e.?generation.orValue(0) == variables.generation ? 2 : 1
+          )
+        ).sum()
+        + variables.becomes.?submissions.orValue([]).map(e, size(e.?groups.orValue([]).join('","'))).sum()
+        + variables.becomes.?review.orValue([]).map(e, size(e.?groups.orValue([]).join('","'))).sum() <= 1180000
+    messageExpression: |-
+      'this object has no room for another entry with ' + string(size(variables.groups))
+      + ' groups, and the rest is reserved for rejections and withdrawals: create ' + variables.name
+      + ' again under another name, or have your identity provider send only the groups that the cluster uses'
+    message: refused by lockflight-people-changerequests-submissions
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || variables.heard
       || size(
         variables.new.filter(e,
           e.?by.orValue('') == variables.user && e.?generation.orValue(0) == variables.generation

@@ -52,8 +52,6 @@ spec:
   - name: plan
     expression: |-
       variables.was.?plan.?digest.orValue('')
-  - name: filled
-    expression: 'true'
   - name: generation
     expression: oldObject.metadata.generation
   - name: name
@@ -71,6 +69,8 @@ spec:
   - name: verb
     expression: |-
       'attest'
+  - name: filled
+    expression: 'true'
   - name: heard
     expression: 'false'
   - name: how
@@ -121,6 +121,19 @@ spec:
       + ' only through a wildcard, as cluster administrators do: it must be granted by name'
     message: refused by lockflight-people-promotions-attestations
     reason: Forbidden
+  - expression: |-
+      !variables.judged
+      || variables.heard
+      || variables.becomes.?signOffs.orValue([]).map(e,
+          size(e.?groups.orValue([]).join('","')) * (true ? 2 : 1)
+        ).sum()
+        + variables.becomes.?attestations.orValue([]).map(e, size(e.?groups.orValue([]).join('","'))).sum() <= 1180000
+    messageExpression: |-
+      'this object has no room for another entry with ' + string(size(variables.groups))
+      + ' groups, and the rest is reserved for rejections and withdrawals: create ' + variables.name
+      + ' again under another name, or have your identity provider send only the groups that the cluster uses'
+    message: refused by lockflight-people-promotions-attestations
+    reason: Invalid
   - expression: |-
       !variables.judged
       || variables.heard

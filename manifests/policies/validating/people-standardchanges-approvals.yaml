@@ -57,8 +57,6 @@ spec:
   - name: plan
     expression: |-
       variables.was.?planDigest.orValue('')
-  - name: filled
-    expression: 'true'
   - name: generation
     expression: oldObject.metadata.generation
   - name: name
@@ -84,6 +82,8 @@ spec:
   - name: verb
     expression: |-
       'approve'
+  - name: filled
+    expression: 'true'
   - name: requester
     expression: |-
       oldObject.?spec.?requestedBy.orValue('')
@@ -196,6 +196,20 @@ spec:
       'status.approvals has ' + string(size(variables.old))
       + ' of 32 entries, and the rest is reserved for rejections and withdrawals: create ' + variables.name
       + ' again under another name'
+    message: refused by lockflight-people-standardchanges-approvals
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || variables.heard
+      || variables.becomes.?approvals.orValue([]).map(e,
+        size(e.?groups.orValue([]).join('","')) * (
+          e.?generation.orValue(0) == variables.generation ? 2 : 1
+        )
+      ).sum() <= 1180000
+    messageExpression: |-
+      'this object has no room for another entry with ' + string(size(variables.groups))
+      + ' groups, and the rest is reserved for rejections and withdrawals: create ' + variables.name
+      + ' again under another name, or have your identity provider send only the groups that the cluster uses'
     message: refused by lockflight-people-standardchanges-approvals
     reason: Invalid
   - expression: |-

@@ -65,7 +65,7 @@ class EvidenceWord(Schema):
         description="Passed or Failed. NotApplicable waives the evidence; Withdrawn retracts your own entry."
     )
     role: Label | None = Field(None, description="For a waiver: the role in which the person waives.")
-    reason: Text | None = Field(None, description="Reason. Required for a waiver.")
+    reason: Text | None = Field(None, description="Reason. Required for a waiver, and to replace your own Failed.")
     url: Annotated[str, Field(max_length=1024)] | None = Field(None, description="URL of the report.")
     digest: Digest | None = Field(None, description="Digest of the report.")
     reviewers: _PEOPLE | None = Field(None, description="For pull-request: who reviewed it.")

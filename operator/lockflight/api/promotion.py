@@ -26,6 +26,7 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
+from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
 from lockflight.api.replacing import MAX_REPLACED, KindAndName
 
@@ -264,6 +265,9 @@ class VerificationStatus(Schema):
     due_by: Time | None = Field(
         None, description="Deadline for an external result. After it, the verification has failed."
     )
+    failed_before: EarlierFailure | None = Field(
+        None, description="Set if it failed in an earlier promotion. The result Passed then needs a comment."
+    )
     started_at: Time | None = Field(None, description="Start time.")
     finished_at: Time | None = Field(None, description="End time.")
     message: Annotated[str, Field(max_length=2048)] = Field("", description="Details of the result.")
@@ -329,7 +333,9 @@ class Attestation(Schema):
     step: Label | None = Field(None, description="Component of the release that defines the step.")
     verification: Label | None = Field(None, description="Name of the external verification in the environment.")
     result: Literal["Passed", "Failed"] = Field(description="Passed or Failed.")
-    comment: Comment | None = Field(None, description="Optional comment, such as a link to the log.")
+    comment: Comment | None = Field(
+        None, description="Comment, such as a link to the log. Required for Passed after a failure: the reason."
+    )
     by: ObjectName | None = Field(None, description="User who attested. Stamped by the API server.")
     groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(

@@ -531,6 +531,11 @@ class ReleaseStatus(Schema):
         Field((), description="Images that charts name by tag, resolved to digests once for all environments.")
     )
     evidence: Annotated[tuple[EvidenceWord, ...], Field(max_length=MOST_WORDS, json_schema_extra={"default": []})] = ()
+    legacy_evidence: int | None = Field(
+        None,
+        description="How many of the first entries of evidence replace a failure even without a reason, because the "
+        "release was deployed by a version of Lockflight that asked for none.",
+    )
     environments: Annotated[
         tuple[Passage, ...],
         Field(

@@ -16,6 +16,7 @@ from lockflight.api.kinds import Living
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, VerificationStatus
 from lockflight.api.reasons import APPROVED, SUCCEEDED
 from lockflight.api.release import Release
+from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
 from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.bulk import change_name_in_stack
@@ -52,6 +53,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
         "version": release.spec.version if release else None,
         "evidence": _dumped(release.spec.evidence or ()) if release else None,
         "attested": _dumped(release.status.evidence) if release else None,
+        "replacedFailures": _dumped(replaced_failures(release, snapshot.upstream_promotions)) if release else None,
         "authors": list(release.spec.source.authors) if release and release.spec.source else None,
         "plan": status.plan.dump() if status.plan else None,
         "components": _dumped(status.components),

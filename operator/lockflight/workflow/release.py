@@ -14,6 +14,7 @@ from lockflight.api.release import Release, ReleaseStatus, ReleaseType, Resolved
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.decisions import pattern_approvals
+from lockflight.policy.approvals.failures import legacy_evidence
 from lockflight.policy.changes.automatic import (
     automatic_promotions,
     draft_change,
@@ -141,6 +142,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
         trains=trains,
         train=", ".join(dict.fromkeys(row.name for row in trains)) or None,
         in_use=in_use,
+        legacy_evidence=legacy_evidence(release, promotions),
     )
     status, due_by = _with_back_merge(deps, release.with_fields(status=status), effective_environments)
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.

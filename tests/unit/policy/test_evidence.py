@@ -36,7 +36,7 @@ def waiver(by: str | None = "wanda", **given: Any) -> EvidenceWord:
 def attested(*words: EvidenceWord, **spec: Any) -> Release:
     """The release without claims of its own, with these words."""
     made = release(**{"evidence": [], **spec})
-    return made.model_copy(update={"status": made.status.model_copy(update={"evidence": words})})
+    return made.model_copy(update={"status": made.status.with_fields(evidence=words, legacy_evidence=0)})
 
 
 def judged(*words: EvidenceWord, where: Any = TESTED, rights: Rights | None = None, **spec: Any) -> Verdict:
@@ -107,10 +107,10 @@ def test_the_right_to_attest_is_checked_again_for_the_evidence_type(right: str, 
 
 
 def test_the_latest_entry_of_each_author_counts() -> None:
-    assert judged(word("Failed"), word("Passed")).open
+    assert judged(word("Failed"), word("Passed", reason="flaky")).open
     assert judged(word("Passed"), word("Failed")).reason == reasons.EVIDENCE_FAILED
     assert judged(word("Passed"), word("Withdrawn")).reason == reasons.EVIDENCE_MISSING
-    assert judged(word("Failed"), word("Withdrawn")).reason == reasons.EVIDENCE_MISSING
+    assert judged(word("Failed"), word("Withdrawn", reason="wrong release")).reason == reasons.EVIDENCE_MISSING
 
 
 def test_one_failure_closes_the_gate_despite_passes_by_others() -> None:
@@ -130,7 +130,7 @@ def test_a_failure_of_another_digest_does_not_count() -> None:
 
 def test_a_failure_can_only_be_withdrawn_by_its_author() -> None:
     for other in ("CI", "nightly", None):
-        assert judged(word("Failed", "ci"), word("Withdrawn", other)).reason == reasons.EVIDENCE_FAILED
+        assert judged(word("Failed", "ci"), word("Withdrawn", other, reason="mine")).reason == reasons.EVIDENCE_FAILED
 
 
 def test_evidence_of_another_type_does_not_count() -> None:

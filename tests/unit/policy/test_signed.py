@@ -71,7 +71,7 @@ def test_evidence_in_the_spec_never_counts_as_signed() -> None:
             signature(predicateType="https://slsa.dev/provenance/v1"),
             "signed something other than a test result",
         ),
-        (signature(_type="https://in-toto.io/Statement/v0.1"), "signed something other than a test result"),
+        (signature(_type="https://in-toto.io/Statement/v2"), "signed something other than a test result"),
         (signature(subject=[]), "signed something other than a test result"),
         (signature(predicate={"result": "PASSED"}), "signed something other than a test result"),
         (replace(signature(), payload=b"[]"), "signed something other than a test result"),

@@ -172,7 +172,8 @@ spec:
                       maxLength: 253
                       type: string
                     comment:
-                      description: Optional comment, such as a link to the log.
+                      description: 'Comment, such as a link to the log. Required for
+                        Passed after a failure: the reason.'
                       maxLength: 1024
                       type: string
                     generation:
@@ -798,6 +799,25 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    failedBefore:
+                      description: Set if it failed in an earlier promotion. The result
+                        Passed then needs a comment.
+                      properties:
+                        by:
+                          description: User who reported the failure.
+                          maxLength: 253
+                          type: string
+                        comment:
+                          description: Comment on the failure.
+                          maxLength: 1024
+                          type: string
+                        promotion:
+                          description: Name of that promotion.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - promotion
+                      type: object
                     finishedAt:
                       description: End time.
                       format: date-time
@@ -981,6 +1001,25 @@ spec:
                             format: date-time
                             pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                             type: string
+                          failedBefore:
+                            description: Set if it failed in an earlier promotion.
+                              The result Passed then needs a comment.
+                            properties:
+                              by:
+                                description: User who reported the failure.
+                                maxLength: 253
+                                type: string
+                              comment:
+                                description: Comment on the failure.
+                                maxLength: 1024
+                                type: string
+                              promotion:
+                                description: Name of that promotion.
+                                maxLength: 253
+                                type: string
+                            required:
+                            - promotion
+                            type: object
                           finishedAt:
                             description: End time.
                             format: date-time

@@ -59,8 +59,6 @@ spec:
   - name: plan
     expression: |-
       variables.was.?planDigest.orValue('')
-  - name: filled
-    expression: '!variables.approves || !variables.was.?planDigestDemanded.orValue(false)'
   - name: generation
     expression: oldObject.metadata.generation
   - name: name
@@ -86,6 +84,12 @@ spec:
   - name: verb
     expression: |-
       variables.principal == '' ? 'approve' : variables.robot ? 'relay' : 'deputize'
+  - name: filled
+    expression: |-
+      !(
+        variables.approves && variables.was.?planDigestDemanded.orValue(false)
+        || variables.verb == 'relay'
+      )
   - name: byFunction
     expression: |-
       namespaceObject.metadata.?labels[?'lockflight.dev/independence'].orValue('') == 'Function'
@@ -261,6 +265,22 @@ spec:
   - expression: |-
       !variables.judged
       || variables.heard
+      || variables.becomes.?approvals.orValue([]).map(e,
+          size(e.?groups.orValue([]).join('","')) * (
+            e.?generation.orValue(0) == variables.generation ? 2 : 1
+          )
+        ).sum()
+        + variables.becomes.?submissions.orValue([]).map(e, size(e.?groups.orValue([]).join('","'))).sum()
+        + variables.becomes.?review.orValue([]).map(e, size(e.?groups.orValue([]).join('","'))).sum() <= 1180000
+    messageExpression: |-
+      'this object has no room for another entry with ' + string(size(variables.groups))
+      + ' groups, and the rest is reserved for rejections and withdrawals: create ' + variables.name
+      + ' again under another name, or have your identity provider send only the groups that the cluster uses'
+    message: refused by lockflight-people-changerequests-approvals
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || variables.heard
       || size(
         variables.new.filter(e,
           e.?by.orValue('') == variables.user && e.?generation.orValue(0) == variables.generation
@@ -280,7 +300,15 @@ spec:
       + variables.name
     message: refused by lockflight-people-changerequests-approvals
     reason: Invalid
-  - expression: variables.filled || has(variables.entry.planDigest)
+  - expression: |-
+      !variables.judged || variables.verb != 'relay' || has(variables.entry.planDigest)
+    messageExpression: |-
+      'a relay must name the plan that was decided on: add "planDigest" with the value that status.planDigest had when '
+      + variables.principal + ' decided'
+    message: refused by lockflight-people-changerequests-approvals
+    reason: Invalid
+  - expression: |-
+      variables.filled || variables.verb == 'relay' || has(variables.entry.planDigest)
     messageExpression: |-
       'the risk is high, so an approval names the plan that was seen: add "planDigest":"' + variables.plan
       + '", as status.howToApprove does'

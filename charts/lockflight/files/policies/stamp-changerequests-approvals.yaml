@@ -56,10 +56,24 @@ spec:
   - name: plan
     expression: |-
       variables.was.?planDigest.orValue('')
-  - name: filled
-    expression: '!variables.approves || !variables.was.?planDigestDemanded.orValue(false)'
   - name: generation
     expression: oldObject.metadata.generation
+  - name: robot
+    expression: |-
+      variables.user.startsWith('system:serviceaccount:')
+      || variables.groups.exists(g, g == 'system:serviceaccounts')
+  - name: principal
+    expression: |-
+      string(variables.entry.?onBehalfOf.orValue(''))
+  - name: verb
+    expression: |-
+      variables.principal == '' ? 'approve' : variables.robot ? 'relay' : 'deputize'
+  - name: filled
+    expression: |-
+      !(
+        variables.approves && variables.was.?planDigestDemanded.orValue(false)
+        || variables.verb == 'relay'
+      )
   mutations:
   - patchType: JSONPatch
     jsonPatch:

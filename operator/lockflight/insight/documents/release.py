@@ -27,6 +27,7 @@ from lockflight.insight.documents.model import (
     verification,
 )
 from lockflight.insight.views.wording import at
+from lockflight.policy.approvals.failures import describe_replacement, replaced_failures
 
 
 def release_note(release: Release, m: Material) -> Document:
@@ -42,7 +43,7 @@ def release_note(release: Release, m: Material) -> Document:
         section("Summary", _summary(release, m)),
         section("Scope", _scope(release)),
         section("Content", _source(release), _components(release), _needs(release), _data(release)),
-        section("Evidence", _evidence(release)),
+        section("Evidence", _evidence(release), _replaced_failures(release, promotions)),
         section("Deployment path", _passages(release, m), _beside(release)),
         section("Changes and approvals", _changes(changes), involved(m, changes), decisions(changes)),
         section(
@@ -121,6 +122,11 @@ def _components(release: Release) -> Block:
         if step.external is not None
     ]
     return table(("Component", "Chart", "Version", "Digest", "Can be rolled back"), rows, "It has no components.")
+
+
+def _replaced_failures(release: Release, promotions: Sequence[Promotion]) -> Block | None:
+    replaced = [describe_replacement(each) for each in replaced_failures(release, promotions)]
+    return facts(("Replaced failures", replaced)) if replaced else None
 
 
 def _evidence(release: Release) -> Block:

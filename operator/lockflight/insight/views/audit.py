@@ -7,9 +7,11 @@ from typing import Any, Final
 
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.failures import ReplacedFailure
 from lockflight.insight.audit import RuleVersion, verify_chain
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.population import RecordedChange, count_by_kind
+from lockflight.policy.approvals.failures import describe_replacement
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.record_comparison import (
     ALL,
@@ -306,6 +308,8 @@ def basis(applied: AuditRecord) -> Iterator[str]:
         yield f"evidence {item.get('type')}: {item.get('result')} {item.get('url', '')}".rstrip()
     for item in facts.get("attested") or ():
         yield f"evidence {item.get('type')}: {item.get('result')}, says {item.get('by')}"
+    for item in facts.get("replacedFailures") or ():
+        yield describe_replacement(ReplacedFailure.model_validate(item, extra="ignore"))
     for gate in facts.get("verdicts") or ():
         yield f"gate {gate.get('gate')}: {gate.get('outcome')} {gate.get('message', '')}".rstrip()
     for rule in facts.get("rules") or ():

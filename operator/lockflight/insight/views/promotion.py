@@ -12,6 +12,7 @@ from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promoti
 from lockflight.api.release import Release
 from lockflight.insight.views.wording import when
 from lockflight.policy.approvals.external import authorized_step
+from lockflight.policy.approvals.failures import describe_replacement, replaced_results
 
 _RAISE = (
     "lockflight -n {stack} change create --release {release} --env {environment} --title … --reason … "
@@ -201,6 +202,7 @@ def summary(promotion: Promotion) -> Iterator[str]:
     replaced = [name for component in status.components for name in component.replaced]
     if replaced:
         yield f"deleted, to be created again because of immutable fields: {', '.join(replaced)}"
+    yield from map(describe_replacement, replaced_results(promotion))
     open_ = authorized_step(status.steps) is not None or phase in (Phase.DEPLOYING, Phase.AWAITING_VERIFICATION)
     if open_ and status.waits_for:
         yield f"waits for: {status.waits_for}"

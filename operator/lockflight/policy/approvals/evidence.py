@@ -13,6 +13,7 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.environment_rules import Trust
 from lockflight.api.evidence import PULL_REQUEST, Evidence, EvidenceWord
 from lockflight.api.release import Release
+from lockflight.policy.approvals.failures import standing_failures
 from lockflight.policy.approvals.required import authors_of, editors_of, is_person, same_person
 from lockflight.policy.terms.rights import (
     APPROVAL_ROLES,
@@ -48,7 +49,8 @@ class _Subject(BaseModel):
 
 
 class _Statement(BaseModel):
-    type: Literal["https://in-toto.io/Statement/v1"] = Field(alias="_type")
+    type: Literal["https://in-toto.io/Statement/v1", "https://in-toto.io/Statement/v0.1"] = Field(alias="_type")
+    """cosign writes v0.1, which has the same fields."""
     predicate_type: Literal["https://in-toto.io/attestation/test-result/v0.1"] = Field(alias="predicateType")
     subject: Annotated[list[_Subject], Field(min_length=1, max_length=256)]
     predicate: _Predicate
@@ -245,19 +247,10 @@ def evidence_status(
 
 
 def evidence_failed_by(release: Release, kind: str) -> str:
-    """Who reports, in their latest entry for this digest, that it failed; empty if no one does."""
+    """Who reported a failure for this digest and has not replaced it with a reason; empty if nobody did."""
     if any(claim.type == kind and claim.result == "Failed" for claim in release.spec.evidence):
         return "spec.evidence"
-    latest = _latest_entries(release, kind)
-    failed = next(
-        (
-            statement
-            for statement in latest
-            if statement.entry.result == "Failed" and _names_this_release(release, statement)
-        ),
-        None,
-    )
-    return failed.who if failed is not None else ""
+    return next((_Entry(entry, entry.by or "", entry.groups).who for entry in standing_failures(release, kind)), "")
 
 
 def _missing_signature(

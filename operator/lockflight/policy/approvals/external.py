@@ -7,6 +7,7 @@ from lockflight.api.common import parse_duration
 from lockflight.api.environment import Exit, ExternalVerification
 from lockflight.api.promotion import Action, Attestation, Promotion, PromotionStatus, StepStatus, VerificationStatus
 from lockflight.policy.approvals.decisions import attestations
+from lockflight.policy.approvals.failures import deciding_result, earlier_failure, has_reason
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.plan import PlannedStep
 from lockflight.policy.terms.rights import Rights
@@ -58,6 +59,16 @@ def start_verifications(rows: Rows, required: Sequence[tuple[str, ExternalVerifi
     return tuple(by_name.values())
 
 
+def with_earlier_failures(rows: Rows, promotion: Promotion, others: Sequence[Promotion]) -> Rows:
+    """Note the failures of earlier attempts on running verifications, where the API server's policy can see them."""
+    return tuple(
+        row.with_fields(failed_before=earlier_failure(promotion, row.name, others))
+        if row.role is not None and row.state == "Running" and row.failed_before is None
+        else row
+        for row in rows
+    )
+
+
 def apply_attestations(promotion: Promotion, rows: Rows, rights: Rights, now: datetime) -> tuple[Rows, tuple[str, ...]]:
     """Update running verifications with reported results and timeouts; also return why some results were ignored."""
     ignored: list[str] = []
@@ -68,7 +79,11 @@ def apply_attestations(promotion: Promotion, rows: Rows, rights: Rights, now: da
             continue
         counted, objections = attestations(promotion, row.role, verification=row.name).evaluate_entries(rights)
         ignored += [f"{row.name}: {objection}" for objection in objections]
-        result.append(_with_result(row, counted[-1] if counted else None, now))
+        decided = deciding_result(counted)
+        if decided and decided.result == "Passed" and row.failed_before and not any(map(has_reason, counted)):
+            ignored.append(f"{row.name}: {decided.by} gave no reason; it failed in {row.failed_before.promotion}")
+            decided = None
+        result.append(_with_result(row, decided, now))
     return tuple(result), tuple(ignored)
 
 

@@ -3,8 +3,11 @@
 from datetime import datetime
 
 from lockflight.api import reasons
+from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.promotion import WaitingFor
 from lockflight.policy.approvals.evidence import EvidenceStatus, evidence_status, required_evidence
+from lockflight.policy.approvals.failures import describe_replacement, legacy_evidence, replaced_failures
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 
@@ -16,29 +19,36 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if not required:
         return not_applicable("this environment requires no evidence")
     s = inputs.snapshot
-    results = [
-        evidence_status(inputs.release, inputs.effective.spec, kind, s.rights, s.signatures, now) for kind in required
-    ]
+    # A deployment that an earlier version began can be resumed before the release's status is written.
+    legacy = legacy_evidence(inputs.release, (s.promotion,))
+    release = inputs.release.with_fields(status=inputs.release.status.with_fields(legacy_evidence=legacy))
+    results = [evidence_status(release, inputs.effective.spec, kind, s.rights, s.signatures, now) for kind in required]
     failed = [row for row in results if row.failed_by]
     if failed:
-        return _failed(failed, s.stack, inputs.release.metadata.name)
+        return _failed(failed, s.stack, release.metadata.name, inputs.effective.spec)
     missing = [row for row in results if not row.given]
     if missing:
         return _missing(missing, s.stack, inputs.release.metadata.name, now)
+    replaced = [describe_replacement(each) for each in replaced_failures(release, s.upstream_promotions)]
     return passed(
-        "; ".join(row.providers for row in results),
+        "; ".join((*(row.providers for row in results), *replaced)),
         retry_at=min((row.until for row in results if row.until), default=None),
     )
 
 
-def _failed(rows: list[EvidenceStatus], stack: str, release: str) -> Verdict:
+def _failed(rows: list[EvidenceStatus], stack: str, release: str, spec: EnvironmentSpec) -> Verdict:
     failures = ", ".join(f"{row.kind} failed according to {row.failed_by}" for row in rows)
     if any(row.final for row in rows):
         return denied(reasons.EVIDENCE_FAILED, f"{failures}: fix the problem and build a new version")
+    kind = rows[0].kind
+    signed = spec.entry is not None and kind in (spec.entry.signed or ())
+    result = "--attestation FILE" if signed else "--result Passed"
+    if kind == PULL_REQUEST:
+        result += " --reviewer NAME"
     return waiting(
         reasons.EVIDENCE_FAILED,
         f"{failures}: fix the problem and build a new version; if the test was wrong, the same account runs lockflight "
-        f"-n {stack} attest {release} --type {rows[0].kind} --result Passed",
+        f"-n {stack} attest {release} --type {kind} {result} --reason WHY",
         waiting_for=[WaitingFor(who=row.failed_by[:128], what=f"failed {row.kind} of {release}") for row in rows],
     )
 

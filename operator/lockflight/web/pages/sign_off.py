@@ -12,6 +12,8 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.approvals.evidence import evidence_failed_by
+from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.required import same_person
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.environments.effective import upstream_environments
@@ -41,6 +43,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200) -> web.Respon
         environment=environment,
         url=environment.url(release.spec.application) if environment else None,
         checks=_checks(promotion, release),
+        replaced=replaced_failures(release, (promotion,)),
         following=_following(environment, objects.all(Environment, (stack,))) if environment else None,
         waits=promotion.status.phase is Phase.AWAITING_SIGN_OFF,
         panel=await decisions.panel(visit, stack, requests),
@@ -53,8 +56,11 @@ async def show(visit: Visit, refused: str = "", status: int = 200) -> web.Respon
 def _checks(promotion: Promotion, release: Release) -> list[str]:
     """What was checked before people are asked, each in a few words."""
     passed = [f"{row.name} passed" for row in promotion.status.verification if row.state == "Passed"]
-    passed_evidence = [e.type for e in release.spec.evidence if e.result == "Passed"]
-    passed_evidence += [e.type for e in release.status.evidence if e.result == "Passed"]
+    latest = {(e.type, release.metadata.creator): e.result for e in release.spec.evidence}
+    results = {**latest, **{(e.type, e.by): e.result for e in release.status.evidence}}
+    passed_evidence = [
+        kind for (kind, _), result in results.items() if result == "Passed" and not evidence_failed_by(release, kind)
+    ]
     checks = [*(f"{kind} passed" for kind in passed_evidence), *passed]
     return list(dict.fromkeys(check.replace("-", " ") for check in checks))
 

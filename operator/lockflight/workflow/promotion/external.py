@@ -34,11 +34,13 @@ from lockflight.policy.approvals.external import (
     failed_verification,
     running_verifications,
     start_verifications,
+    with_earlier_failures,
 )
+from lockflight.policy.approvals.failures import deciding_result
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.promotion.decision import Finish, sign_offs
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import PlannedStep
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
@@ -47,6 +49,7 @@ from lockflight.workflow.gather.rule_objects import ask_rights, calendar_of
 from lockflight.workflow.helm.run import Failure, PlannedRun
 from lockflight.workflow.promotion.phases import end_promotion, enter_phase, permission_revoked, progress_conditions
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import truncate, write_status
 
 RECHECK_INTERVAL: Final = timedelta(minutes=1)
@@ -82,9 +85,8 @@ async def run_step(run: PlannedRun, step: PlannedStep) -> Failure | Pause | None
         rights = await ask_rights(run.deps, ballot.questions(), fresh=True)
         await trail.seal_promotion(run.deps, run.promotion)
         counted, _ = ballot.evaluate_entries(rights)
-        if counted:
-            passed = counted[-1].result == "Passed"
-            return await _record_step_result(run, row, passed=passed, message=_attested_by(counted[-1]))
+        if decided := deciding_result(counted):
+            return await _record_step_result(run, row, passed=decided.result == "Passed", message=_attested_by(decided))
         if row.due_by is not None and now >= row.due_by:
             return await _record_step_result(
                 run, row, passed=False, message=f"no result was reported by {row.due_by:%Y-%m-%d %H:%MZ}"
@@ -152,9 +154,7 @@ async def _ask_for_step(run: PlannedRun, row: StepStatus, step: PlannedStep, now
 async def begin_verification(run: PlannedRun) -> datetime | None:
     """Ask for the external verifications, once our own have passed. Returns when to check again; None if there are
     none."""
-    rows = start_verifications(
-        run.status.verification, external_verifications(run.promotion, run.effective), run.deps.clock.now()
-    )
+    rows = _start_verifications(run.deps, run.promotion, run.status.verification, run.effective)
     waiting = running_verifications(rows)
     if not waiting:
         return None
@@ -169,12 +169,20 @@ async def begin_verification(run: PlannedRun) -> datetime | None:
     return _earliest_due(waiting)
 
 
+def _start_verifications(deps: Deps, promotion: Promotion, rows: Rows, effective: EffectiveEnvironment) -> Rows:
+    stack, release = promotion.metadata.namespace, promotion.spec.release_ref.name
+    others = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release)
+    started = start_verifications(rows, external_verifications(promotion, effective), deps.clock.now())
+    return with_earlier_failures(started, promotion, others)
+
+
 def _verification_message(
     promotion: Promotion, waiting: Rows, ignored: tuple[str, ...], calendar: ReleaseCalendar | None
 ) -> str:
     open_ = "; ".join(
         f"verification {row.name} is waiting for somebody with role {row.role}, until "
         f"{_due_text(row.due_by, calendar)}: {_attest_command(promotion, row.name, row.role)}"
+        + (f" --comment WHY (it failed in {row.failed_before.promotion})" if row.failed_before else "")
         for row in waiting
     )
     not_counted = f"not counted: {', '.join(ignored)}" if ignored else ""
@@ -231,7 +239,7 @@ async def _evaluate_attestations(deps: Deps, s: Snapshot, *, fresh: bool) -> tup
         # Without them, it is unknown which verifications are required.
         missing = "release" if s.release is None else "environment"
         return rows, (f"any result, because its {missing} was deleted",)
-    rows = start_verifications(rows, external_verifications(promotion, s.effective), now)
+    rows = _start_verifications(deps, promotion, rows, s.effective)
     ballots = [
         attestations(promotion, row.role, verification=row.name) for row in running_verifications(rows) if row.role
     ]

@@ -1,0 +1,32 @@
+"""Failed results that a later result replaced, or is about to. The operator derives them for approvers and policies."""
+
+from typing import Annotated, Final, Literal
+
+from pydantic import Field
+
+from lockflight.api.common import Comment, ObjectName, Schema
+
+MAX_REPLACED_FAILURES: Final = 64
+"""Maximum entries in status.replacedFailures of a change."""
+
+
+class EarlierFailure(Schema):
+    """A failure that was reported for the same verification, release, and environment in an earlier promotion."""
+
+    promotion: ObjectName = Field(description="Name of that promotion.")
+    by: ObjectName | None = Field(None, description="User who reported the failure.")
+    comment: Comment | None = Field(None, description="Comment on the failure.")
+
+
+class ReplacedFailure(Schema):
+    """A result that was reported as Failed, and replaced later."""
+
+    stack: ObjectName = Field(description="Namespace of the release.")
+    release: ObjectName = Field(description="Name of the release.")
+    check: ObjectName = Field(description="Type of the evidence, or name of the external step or verification.")
+    environment: ObjectName | None = Field(None, description="For a step or verification: where it failed.")
+    failed_by: ObjectName | None = Field(None, description="User who reported the failure.")
+    details: Annotated[str, Field(max_length=1024)] | None = Field(None, description="URL or comment of the failure.")
+    result: Literal["Passed", "Failed", "NotApplicable", "Withdrawn"] = Field(description="The later result.")
+    by: ObjectName | None = Field(None, description="User who reported the later result.")
+    reason: Comment | None = Field(None, description="Why it was replaced. Earlier versions asked for no reason.")
