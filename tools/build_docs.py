@@ -28,6 +28,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
     "Deliver": (
         "docs/web.md",
         "docs/forecast.md",
+        "docs/test-reports.md",
         "docs/verification.md",
         "docs/gitops.md",
         "docs/gitops-argocd.md",

@@ -3,7 +3,7 @@
 import base64
 import json
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -16,18 +16,11 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import CliError, Command
-from lockflight.cli.evidence import (
-    LEVELS,
-    STATIC_ANALYSIS,
-    UNIT_TESTS,
-    ParsedEvidence,
-    ReportError,
-    from_junit,
-    from_sarif,
-)
+from lockflight.cli.commands import CliError
+from lockflight.cli.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports
 from lockflight.cli.objects import first_problem, get, signed_entry, wait_for
 from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
+from lockflight.cli.readers import LEVELS, Format, ReportError, read_source
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,8 +90,8 @@ class EvidenceOptions:
     """Options of ``attest`` for evidence."""
 
     kind: str | None = None
-    junit: Path | None = None
-    sarif: Path | None = None
+    junit: Path | Sequence[Path] | None = None
+    sarif: Path | Sequence[Path] | None = None
     fail_on: str = "error"
     result: str | None = None
     role: str | None = None
@@ -111,15 +104,25 @@ class EvidenceOptions:
 
 def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta) -> None:
     """Append the evidence to the release. Raises click.UsageError, or CliError for an invalid report."""
-    evidence, remark = entry(options)
-    if remark:
-        output.note(remark)
+    entries = [entry(each) for each in _per_type(options)]
+    for _, remark in entries:
+        if remark:
+            output.note(remark)
     release = _resolved(app, name, timeout)
-    evidence = signed_entry(app, release.metadata.generation, **evidence, releaseDigest=release.status.digest)
-    written = app.api.append(RELEASE, app.namespace, name, "evidence", evidence)
-    output.show_object(
-        app, written, RELEASE.plural, f"{evidence['type']}: {evidence['result']}, attested by {evidence['by']}"
-    )
+    results = []
+    # A failure comes first, so that it is not lost if the other entry is refused.
+    for fields, _ in sorted(entries, key=lambda each: each[0]["result"] != "Failed"):
+        evidence = signed_entry(app, release.metadata.generation, **fields, releaseDigest=release.status.digest)
+        written = app.api.append(RELEASE, app.namespace, name, "evidence", evidence)
+        results.append(f"{evidence['type']}: {evidence['result']}")
+    output.show_object(app, written, RELEASE.plural, f"{', '.join(results)}, attested by {evidence['by']}")
+
+
+def _per_type(options: EvidenceOptions) -> list[EvidenceOptions]:
+    """Without --type, reports of tests and of scans are evidence of two types."""
+    if options.junit and options.sarif and options.kind is None:
+        return [replace(options, sarif=None), replace(options, junit=None)]
+    return [options]
 
 
 def entry(options: EvidenceOptions) -> tuple[dict[str, Any], str | None]:
@@ -171,20 +174,21 @@ def entry(options: EvidenceOptions) -> tuple[dict[str, Any], str | None]:
 
 
 def _read_report(options: EvidenceOptions) -> ParsedEvidence | None:
-    """The evidence from the report; None without a report."""
-    path = options.junit or options.sarif
-    if path is None:
+    """The evidence from all reports; None without a report."""
+    given = {Format.TESTS: options.junit, Format.SARIF: options.sarif}
+    paths = [
+        (path, each) for each, value in given.items() for path in ([value] if isinstance(value, Path) else value or ())
+    ]
+    if not paths:
         return None
-    if (options.junit and options.sarif) or options.result:
-        msg = "give only one of --junit, --sarif, and --result"
+    if options.result:
+        msg = "a report already contains the result: give only one of --result and --junit or --sarif"
         raise click.UsageError(msg)
     try:
-        if options.junit:
-            return from_junit(options.kind or UNIT_TESTS, path)
-        return from_sarif(options.kind or STATIC_ANALYSIS, path, options.fail_on)
-    except (OSError, ReportError) as problem:
-        msg = f"{path}: {problem}"
-        raise CliError(msg) from problem
+        sources = [read_source(path, [each]) for path, each in paths]
+        return from_reports(options.kind or DEFAULT_TYPES[paths[0][1]], sources, options.fail_on)
+    except ReportError as error:
+        raise CliError(str(error)) from error
 
 
 def _resolved(app: App, name: str, timeout: timedelta) -> Release:
@@ -198,17 +202,18 @@ def _resolved(app: App, name: str, timeout: timedelta) -> Release:
 
 
 _FILE = click.Path(dir_okay=False, path_type=Path)
+_PATH = click.Path(path_type=Path)
 RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 
 
-@click.command(cls=Command, options_metavar="[--step STEP] [OPTIONS]")
+@click.command(cls=ReportsCommand, options_metavar="[--step STEP] [OPTIONS]")
 @attested_argument
 @click.option("--step", metavar="STEP", help="Report the result of this step or verification of the promotion.")
 @click.option(
     "--type", "kind", metavar="TYPE", type=RoleType(), help="Evidence type; for a report: unit-tests, static-analysis."
 )
-@click.option("--junit", type=_FILE, help="JUnit report that contains the result.")
-@click.option("--sarif", type=_FILE, help="SARIF report that contains the result.")
+@click.option("--junit", type=_PATH, multiple=True, help="JUnit or TRX report, a folder, or a quoted glob; repeat.")
+@click.option("--sarif", type=_PATH, multiple=True, help="SARIF report, a folder, or a quoted glob; repeat.")
 @click.option("--attestation", type=_FILE, help="Signed result: a DSSE envelope or a Sigstore bundle.")
 @click.option(
     "--fail-on",
@@ -235,8 +240,8 @@ def attest(
     name: str,
     step: str | None,
     kind: str | None,
-    junit: Path | None,
-    sarif: Path | None,
+    junit: Sequence[Path],
+    sarif: Sequence[Path],
     attestation: Path | None,
     fail_on: str,
     result: str | None,
@@ -249,6 +254,8 @@ def attest(
     comment: str | None,
 ) -> None:
     """Attest evidence for a release or, with --step, report the result of an external step or verification.
+
+    All reports of one type are added up to one result, so name all files of a run in one command.
 
     Evidence is bound to the digest of the release. It counts if you have the verb attest on evidencetypes/TYPE. A
     waiver (NotApplicable) counts if you have the verb waive on approvalroles/ROLE. STEP is the name of a step or

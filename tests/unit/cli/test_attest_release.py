@@ -114,11 +114,11 @@ def test_unfinished_scans_are_refused(text: str, says: str) -> None:
 def test_a_report_that_is_too_large_is_not_read(tmp_path: Path, option: str) -> None:
     path = tmp_path / "huge"
     with path.open("wb") as file:
-        file.truncate(50 * 1024 * 1024)
+        file.truncate(evidence.MAX_BYTES + 1)
     api = FakeApi(release())
     result = run(api, "attest", NAME, option, str(path))
     assert result.exit_code != 0
-    assert f"it has 52428800 bytes; at most {evidence.MAX_BYTES} are read" in result.stderr
+    assert f"it has {evidence.MAX_BYTES + 1} bytes; at most {evidence.MAX_BYTES} are read" in result.stderr
     assert api.writes == []
 
 
@@ -171,7 +171,6 @@ def test_evidence_of_a_pull_request_has_its_reviewers() -> None:
         (("--type", "pull-request", "--result", "Passed"), "needs --reviewer"),
         (("--type", "pen-test", "--result", "Passed", "--reviewer", "rob"), "needs --reviewer"),
         (("--type", "pen-test", "--result", "Passed", "--author", "jo"), "only for --type pull-request"),
-        (("--junit", "a.xml", "--sarif", "b.sarif"), "give only one of"),
         (("--junit", "a.xml", "--result", "Passed"), "give only one of"),
         (("--step", "load", "--result", "Passed"), "--step needs --role"),
         (("--type", "pen-test", "--result", "Passed", "--comment", "x"), "--comment is only for --step"),

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from lockflight.cli import evidence
 from lockflight.cli.evidence import EvidenceType, ReportError, Totals, parse_junit
+from lockflight.cli.readers import files
 
 REPORT = b"""<?xml version="1.0"?><testsuites><testsuite tests="99" failures="0">
 <testcase name="a"/><testcase name="b"><skipped/></testcase><testcase name="c"><system-out>ok</system-out></testcase>
@@ -56,7 +57,7 @@ def test_a_hostile_report_is_refused(report: bytes, says: str) -> None:
 
 
 def test_a_huge_report_is_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(evidence, "MAX_BYTES", 10)
+    monkeypatch.setattr(files, "MAX_BYTES", 10)
     with pytest.raises(ReportError, match="at most 10"):
         parse_junit(REPORT)
 

@@ -1,0 +1,71 @@
+"""Reads untrusted reports of test runs and scans, and adds them up to one verdict.
+
+``judge([read_source(Path("junit.xml"))])`` is all that a caller needs. The rules are in docs/test-reports.md.
+"""
+
+import hashlib
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from lockflight.cli.readers.files import Format, Report, Source, read_source
+from lockflight.cli.readers.sarif_levels import LEVELS
+from lockflight.cli.readers.text import ReportError, quote
+from lockflight.cli.readers.totals import NO_TESTS, Totals
+
+__all__ = ["LEVELS", "Format", "ReportError", "Source", "Totals", "Verdict", "judge", "read_source"]
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """What the reports say together."""
+
+    passed: bool
+    digest: str
+    summary: str
+
+
+def judge(sources: Sequence[Source], fail_on: str = "error") -> Verdict:
+    """Add up the reports. Findings of level ``fail_on`` and above fail. Raises ReportError if no test ran."""
+    reports = list({report.digest: report for source in sources for report in source.reports}.values())
+    name = _some(list(dict.fromkeys(source.name for source in sources)))
+    if len(reports) > 1:
+        name += f" ({len(reports)} reports)"
+    tests = [report for report in reports if report.format is Format.TESTS]
+    totals = _add_up(tests)
+    findings = sum((report.findings for report in reports), Counter[str]())
+    has_failed = totals.failed > 0 or any(findings[level] for level in LEVELS[LEVELS.index(fail_on) :])
+    if not reports or (tests and not totals.passed and not has_failed):
+        msg = f"{name}: none of its tests ran ({totals.skipped} skipped), so it cannot serve as evidence"
+        raise ReportError(msg)
+    parts = []
+    if tests:
+        parts.append(f"{totals.tests} tests, {totals.failed} failed, {totals.skipped} skipped")
+    if len(tests) < len(reports):
+        parts += [", ".join(f"{findings[level]} {level}" for level in reversed(LEVELS)), f"{fail_on} and above fail"]
+    if len(reports) > 1 and (failed := [report.path.name for report in tests if report.totals.failed]):
+        parts.append(f"failures are in {_some(failed)}")
+    read = {report.path for source in sources for report in source.reports}
+    if ignored := sorted({path for source in sources for path in source.ignored} - read):
+        parts.append(f"other files are ignored: {_some([path.name for path in ignored])}")
+    return Verdict(not has_failed, _digest(reports), f"{name}: {'; '.join(parts)}")
+
+
+def _add_up(reports: Sequence[Report]) -> Totals:
+    """A summary repeats the other reports, so it only adds the failures that they lack."""
+    detailed = [report.totals for report in reports if not report.is_summary]
+    summary = sum((report.totals for report in reports if report.is_summary), NO_TESTS)
+    return sum(detailed, NO_TESTS).at_least(failed=summary.failed) if detailed else summary
+
+
+def _digest(reports: Sequence[Report]) -> str:
+    """The digest of the one report, or of the sorted lines with the digest of each. Names and order do not matter."""
+    if len(reports) == 1:
+        return reports[0].digest
+    lines = sorted(f"{report.digest}\n" for report in reports)
+    return "sha256:" + hashlib.sha256("".join(lines).encode()).hexdigest()
+
+
+def _some(names: Sequence[str], limit: int = 3) -> str:
+    more = f", and {len(names) - limit} more" if len(names) > limit else ""
+    return ", ".join(quote(name, 300) for name in names[:limit]) + more

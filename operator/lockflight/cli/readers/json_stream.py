@@ -1,0 +1,186 @@
+"""Reads selected parts of a JSON document of any size in bounded memory, and checks the syntax of all of it.
+
+A value that fits into the buffer goes to the standard library's decoder. A larger one is taken apart first.
+"""
+
+import json
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import islice
+from typing import Any, Final, NoReturn, TypeAlias
+
+from lockflight.cli.readers.text import ReportError
+
+MAX_DEPTH: Final = 100
+MAX_STRING: Final = 512
+"""Strings are cut to this length."""
+MAX_ITEMS: Final = 10_000
+"""Maximum length of an array that is read as a whole."""
+
+Shape: TypeAlias = "Mapping[str, Shape] | None"
+"""The members of an object to keep; None keeps none. For an array, it applies to each item."""
+
+_LOOKAHEAD: Final = 64 * 1024
+_SPACE: Final = re.compile(r"[ \t\r\n]*")
+_CHARACTERS: Final = re.compile(r'(?:[^"\\]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})*+')
+_CONFLICT: Final = object()
+"""Stands for the value of a key that an object has twice. That only matters if the key is read."""
+_TOO_LARGE: Final = object()
+
+
+def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    members = dict(pairs)
+    if len(members) < len(pairs):
+        seen = set()
+        for key, _ in pairs:
+            if key in seen:
+                members[key] = _CONFLICT
+            seen.add(key)
+    return members
+
+
+_DECODER: Final = json.JSONDecoder(object_pairs_hook=_object, strict=False)
+
+
+class JsonStream:
+    """A position in a JSON document. All methods raise ReportError if it is invalid."""
+
+    def __init__(self, chunks: Iterable[str]) -> None:
+        self._chunks = iter(chunks)
+        self._buffer = ""
+        self._position = self._depth = 0
+        self._line = 1
+
+    def peek(self) -> str:
+        """The first character of what comes next; empty at the end."""
+        while True:
+            self._fill()
+            start = self._position
+            if space := _SPACE.match(self._buffer, start):
+                self._position = space.end()
+            if self._position == start:
+                return self._buffer[start : start + 1]
+
+    def members(self, wanted: Collection[str]) -> Iterator[str]:
+        """The wanted keys of the object that comes next. The caller reads the value of each; others are skipped."""
+        seen = set()
+        for _ in self._elements("{", "}"):
+            if self.peek() != '"':
+                self._fail("expected a key")
+            key = self.read()
+            self._expect(":")
+            if key not in wanted:
+                self.skip()
+                continue
+            if key in seen:
+                _refuse_duplicate(key)
+            seen.add(key)
+            yield key
+
+    def items(self) -> Iterator[int]:
+        """The indexes of the array that comes next. The caller reads each item."""
+        return self._elements("[", "]")
+
+    def read(self, shape: Shape = None) -> Any:
+        """The next value, reduced to the shape."""
+        value = self._decode()
+        if value is not _TOO_LARGE:
+            return _reduce(value, shape)
+        if self.peek() == "{":
+            return {key: self.read((shape or {})[key]) for key in self.members(shape or ())}
+        if self.peek() == "[":
+            return _limited(self.read(shape) for _ in self.items())
+        return self._long_string()
+
+    def skip(self) -> None:
+        """Pass over the next value."""
+        if self._decode() is not _TOO_LARGE:
+            return
+        if self.peek() == "[":
+            for _ in self.items():
+                self.skip()
+        else:
+            self.read()
+
+    def finish(self) -> None:
+        """Check that nothing follows."""
+        if self.peek():
+            self._fail("more text follows the document")
+
+    def _decode(self) -> Any:
+        self.peek()
+        try:
+            value, self._position = _DECODER.raw_decode(self._buffer, self._position)
+        except (ValueError, RecursionError):
+            # Or it is invalid, which shows when it is taken apart.
+            return _TOO_LARGE
+        return value
+
+    def _long_string(self) -> str:
+        if self.peek() != '"':
+            self._fail("expected a value")
+        self._position += 1
+        beginning = self._buffer[self._position : self._position + MAX_STRING]
+        while characters := _CHARACTERS.match(self._buffer, self._position):
+            if characters.end() == self._position:
+                break
+            self._position = characters.end()
+            self._fill()
+        self._expect('"')
+        return beginning
+
+    def _elements(self, opening: str, closing: str) -> Iterator[int]:
+        self._expect(opening)
+        self._depth += 1
+        if self._depth > MAX_DEPTH:
+            self._fail(f"values are nested more than {MAX_DEPTH} deep")
+        index = 0
+        while self.peek() != closing:
+            if index:
+                self._expect(",")
+            yield index
+            index += 1
+        self._depth -= 1
+        self._position += 1
+
+    def _expect(self, character: str) -> None:
+        if self.peek() != character:
+            self._fail(f"expected {character}")
+        self._position += 1
+
+    def _fill(self) -> None:
+        while len(self._buffer) - self._position < _LOOKAHEAD and (chunk := next(self._chunks, None)) is not None:
+            self._line += self._buffer.count("\n", 0, self._position)
+            self._buffer, self._position = self._buffer[self._position :] + chunk, 0
+
+    def _fail(self, cause: str) -> NoReturn:
+        if self._position >= len(self._buffer):
+            cause = "it is truncated, so the run may have been aborted"
+        line = self._line + self._buffer.count("\n", 0, self._position)
+        msg = f"it is not valid JSON: line {line}: {cause}"
+        raise ReportError(msg)
+
+
+def _reduce(value: Any, shape: Shape, *, is_item: bool = False) -> Any:
+    if isinstance(value, dict):
+        kept = {key: value[key] for key in shape or () if key in value}
+        for key, member in kept.items():
+            if member is _CONFLICT:
+                _refuse_duplicate(key)
+        return {key: _reduce(member, (shape or {})[key]) for key, member in kept.items()}
+    if isinstance(value, list):
+        return [] if is_item else _limited(_reduce(item, shape, is_item=True) for item in value)
+    return value[:MAX_STRING] if isinstance(value, str) else value
+
+
+def _limited(items: Iterator[Any]) -> list[Any]:
+    kept = list(islice(items, MAX_ITEMS + 1))
+    if len(kept) > MAX_ITEMS:
+        msg = f"a list in it has more than {MAX_ITEMS} items, where only a few are expected"
+        raise ReportError(msg)
+    return kept
+
+
+def _refuse_duplicate(key: str) -> NoReturn:
+    msg = f'an object in it has the key "{key}" twice, so it is not clear which value counts'
+    raise ReportError(msg)
