@@ -27,7 +27,7 @@ from provision.advice import advice_for
 from provision.browser import prepare_browser
 from provision.environment import DEVELOPMENT_LOCK, RUNTIME_LOCK, Environment
 from provision.golang import GoBuild
-from provision.programs import NOT_FOR_DEMO, PACKAGES, Programs
+from provision.programs import COSIGN, NAMES, NOT_FOR_DEMO, Programs
 from provision.steps import ProvisionError
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -37,7 +37,7 @@ WORK = ROOT / ".tools"
 def main() -> int:
     """Prepare the requested programs. Returns exit code 1 after an error, with advice."""
     arguments = read_arguments()
-    names = arguments.only or [name for name in PACKAGES if not (arguments.demo and name in NOT_FOR_DEMO)]
+    names = arguments.only or [name for name in NAMES if not (arguments.demo and name in NOT_FOR_DEMO)]
     if arguments.venv_only:
         names = []
     began = time.monotonic()
@@ -47,12 +47,17 @@ def main() -> int:
             wait_for_others(lock.fileno())
             environment = Environment(ROOT)
             build = GoBuild(ROOT / "tools", WORK, environment)
-            programs = Programs(arguments.into.resolve(), build, ROOT / "tools" / "prebuilt.toml")
-            did = programs.download(names, os.environ.get("LOCKFLIGHT_PREBUILT", ""))
+            folder, pins = arguments.into.resolve(), ROOT / "tools" / "prebuilt.toml"
+            programs = Programs(folder, build, pins)
+            cosign_build = GoBuild(ROOT / "tools" / "cosign", WORK, environment, go_lock=ROOT / "tools" / "go.lock")
+            cosign = Programs(folder, cosign_build, pins, COSIGN)
+            prebuilt = os.environ.get("LOCKFLIGHT_PREBUILT", "")
+            did = programs.download(names, prebuilt) | cosign.download(names, prebuilt)
             # Installing Python packages uses only one core.
             with build.compiling_ahead(programs.missing_packages(names)):
                 did |= environment.prepare(RUNTIME_LOCK if arguments.demo else DEVELOPMENT_LOCK)
             programs.build(names)
+            cosign.build(names)
             if not (arguments.demo or arguments.venv_only or arguments.only):
                 did |= prepare_browser(environment.python)
     except ProvisionError as error:
@@ -76,7 +81,7 @@ def read_arguments() -> argparse.Namespace:
         "--demo", action="store_true", help="only what `make demo` needs: nothing for tests and linting"
     )
     parser.add_argument("--venv-only", action="store_true", help="no programs at all")
-    parser.add_argument("--only", type=program_list, help=f"these programs, separated by commas: {','.join(PACKAGES)}")
+    parser.add_argument("--only", type=program_list, help=f"these programs, separated by commas: {','.join(NAMES)}")
     parser.add_argument(
         "--into", type=Path, default=WORK / "bin", help="the folder of the programs (default .tools/bin)"
     )
@@ -86,7 +91,7 @@ def read_arguments() -> argparse.Namespace:
 def program_list(text: str) -> list[str]:
     """Names of programs, separated by commas."""
     names = text.split(",")
-    unknown = sorted(set(names) - set(PACKAGES))
+    unknown = sorted(set(names) - set(NAMES))
     if unknown:
         msg = f"no such program: {', '.join(unknown)}"
         raise argparse.ArgumentTypeError(msg)

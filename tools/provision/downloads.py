@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import http.client
+import io
 import platform
 import shutil
 import ssl
+import subprocess
 import sys
 import tarfile
 import threading
@@ -15,6 +17,7 @@ import tomllib
 import urllib.error
 import urllib.parse
 import urllib.request
+import zipfile
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -29,7 +32,7 @@ _MACHINES = {"x86_64": "amd64", "aarch64": "arm64"}
 
 @dataclass(frozen=True)
 class Archive:
-    """A file that a publisher offers: a program, or a tar archive with some."""
+    """A file that a publisher offers: a program, or a tar archive or conda package with some."""
 
     url: str
     programs: tuple[str, ...]
@@ -40,6 +43,11 @@ class Archive:
     def name(self) -> str:
         """The last part of the address."""
         return self.url.rpartition("/")[2]
+
+    @property
+    def usable(self) -> bool:
+        """Whether this machine can unpack it: Python before 3.14 cannot read the Zstandard of conda packages."""
+        return not self.name.endswith(".conda") or shutil.which("zstd") is not None
 
 
 def this_platform() -> str:
@@ -118,7 +126,7 @@ class Transfer(threading.Thread):
         except (OSError, http.client.HTTPException, ValueError) as error:
             # An error status is an answer, too.
             self.answered = self.answered or isinstance(error, urllib.error.HTTPError)
-            self.problem = f"{self._url} could not be downloaded ({error}). Building from source instead."
+            self.problem = f"{self._url} could not be downloaded ({error}). Trying another source, or building it."
         if not self.verified:
             self.file.unlink(missing_ok=True)
         self.finished = True
@@ -137,7 +145,7 @@ class Transfer(threading.Thread):
                 self.received += len(piece)
                 found.update(piece)
                 file.write(piece)
-        instead = f"It was discarded; {', '.join(archive.programs)} will be built from source."
+        instead = f"It was discarded; {', '.join(archive.programs)} will come from another source, or be built."
         if web_page:
             return f"{self._url} answers with a web page, as the login page of a proxy does. {instead}"
         if self.received < self.size:
@@ -162,10 +170,11 @@ def _trusted() -> ssl.SSLContext:
 
 def _unpack(file: Path, program: str) -> Path:
     """The program in a downloaded file, ready to run."""
-    if file.name.endswith(".tar.gz"):
+    if file.name.endswith((".tar.gz", ".conda")):
         place = file.with_name(program)
-        with tarfile.open(file) as archive:
-            member = next(m for m in archive if m.isfile() and Path(m.name).name == program)
+        with _open_conda(file) if file.suffix == ".conda" else tarfile.open(file) as archive:
+            # Below share/, a script for the shell's completion has the same name.
+            member = next(m for m in archive if m.isfile() and Path(m.name).name == program and "share/" not in m.name)
             content = archive.extractfile(member)
             assert content is not None  # noqa: S101  it is a regular file
             with place.open("wb") as target:
@@ -174,6 +183,15 @@ def _unpack(file: Path, program: str) -> Path:
         place = file
     place.chmod(0o755)
     return place
+
+
+def _open_conda(file: Path) -> tarfile.TarFile:
+    """The programs of a conda package, which is a zip file with a compressed tar archive in it."""
+    with zipfile.ZipFile(file) as package:
+        compressed = package.read(f"pkg-{file.stem}.tar.zst")
+    command = [shutil.which("zstd") or "zstd", "--decompress", "--stdout"]
+    unpacked = subprocess.run(command, input=compressed, capture_output=True, check=True).stdout
+    return tarfile.open(fileobj=io.BytesIO(unpacked))
 
 
 def _seconds_left(transfers: Iterable[Transfer], elapsed: float) -> float | None:

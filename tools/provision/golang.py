@@ -39,9 +39,13 @@ WITHOUT_INLINING = (
 class GoBuild:
     """Builds programs. What was compiled before an interruption is in Go's cache and not compiled again."""
 
-    def __init__(self, modules: Path, work: Path, environment: Environment) -> None:
-        """`modules` is the folder of go.mod; `work` takes a Go, and its caches, where the machine has none."""
+    def __init__(self, modules: Path, work: Path, environment: Environment, *, go_lock: Path | None = None) -> None:
+        """`modules` is the folder of go.mod; `work` takes a Go, and its caches, where the machine has none.
+
+        `go_lock` pins that Go; by default, it is next to go.mod.
+        """
         self._modules = modules
+        self._go_lock = go_lock or modules / "go.lock"
         self._work = work
         self._environment = environment
         self._required = required_modules(modules / "go.mod")
@@ -103,7 +107,7 @@ class GoBuild:
         oldest = self._required["go"]
         if installed := self._installed_go():
             return installed
-        folder, lock = self._work / "go", self._modules / "go.lock"
+        folder, lock = self._work / "go", self._go_lock
         go, finished = folder / "go" / "bin" / "go", folder / ".finished"
         if not (go.is_file() and finished.is_file() and finished.read_text() == digest(lock)):
             step = Step(f"Go, since PATH has none that is {oldest} or newer")
@@ -193,14 +197,16 @@ def check_disk(folder: Path, packages: int) -> None:
 def required_modules(go_mod: Path) -> dict[str, str]:
     """Versions by module path, as go.mod requires them, and under `go` the oldest Go that will do."""
     text = go_mod.read_text()
-    modules = dict(re.findall(r"^\s+(\S+\.\S+) (v\S+)", text, re.MULTILINE))
+    modules = dict(re.findall(r"^(?:require)?\s+(\S+\.\S+) (v\S+)", text, re.MULTILINE))
     go = re.findall(r"^go (\S+)", text, re.MULTILINE)
     return {**modules, "go": go[0]}
 
 
 def version_flags(modules: Mapping[str, str]) -> list[str]:
     """Linker flags that tell the programs their version, as their own release builds do."""
-    version = modules["k8s.io/kubernetes"]
+    version = modules.get("k8s.io/kubernetes")
+    if version is None:
+        return []
     major, minor, *_ = version.removeprefix("v").split(".")
     values = {"gitVersion": version, "gitMajor": major, "gitMinor": minor}
     packages = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")

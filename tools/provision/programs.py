@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shutil
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from provision.downloads import Archive, download, pinned_archives, this_platform
@@ -24,18 +24,25 @@ PACKAGES = {
 }
 """The Go package of each program."""
 
-NOT_FOR_DEMO = ("celcheck", "helm-engine")
-"""Programs that nobody offers for download and that the demo can do without."""
+COSIGN = {"cosign": "github.com/sigstore/cosign/v3/cmd/cosign"}
+"""Tests sign evidence with it. It is pinned in `tools/cosign`, so that its many modules stay out of the image's."""
+
+NAMES = (*PACKAGES, *COSIGN)
+
+NOT_FOR_DEMO = ("celcheck", "helm-engine", "cosign")
+"""Programs that the demo can do without."""
 
 
 class Programs:
     """A folder of programs, and a note of what each was made from: when that changes, the program is made again."""
 
-    def __init__(self, folder: Path, build: GoBuild, pins: Path) -> None:
-        """`pins` is `prebuilt.toml`."""
+    def __init__(self, folder: Path, build: GoBuild, pins: Path, packages: Mapping[str, str] = PACKAGES) -> None:
+        """`pins` is `prebuilt.toml`; `packages` are the programs that `build` can build. Other names are ignored."""
         self._folder = folder
         self._build = build
-        self._archives = {program: a for a in pinned_archives(pins, this_platform()) for program in a.programs}
+        self._packages = packages
+        archives = pinned_archives(pins, this_platform())
+        self._archives = {name: [archive for archive in archives if name in archive.programs] for name in packages}
 
     def download(self, names: Sequence[str], prebuilt: str) -> bool:
         """Download what is missing or out of date, where that is possible. Returns whether anything was missing.
@@ -43,10 +50,16 @@ class Programs:
         `prebuilt` is the address of a mirror, empty for the publishers, or `off` for no downloads.
         """
         missing = self._missing(names)
-        wanted = {self._archives[name] for name in missing if name in self._archives}
-        if wanted and prebuilt != "off":
+        tried: set[Archive] = set()
+        while prebuilt != "off" and (wanted := self._next_sources(names, tried)):
             download(sorted(wanted, key=lambda a: a.url), self._folder / ".downloads", prebuilt, self._take_download)
+            tried |= wanted
         return bool(missing)
+
+    def _next_sources(self, names: Sequence[str], tried: set[Archive]) -> set[Archive]:
+        """For each program that is still missing, the first of its archives that was not tried."""
+        untried = ([a for a in self._archives[name] if a not in tried and a.usable] for name in self._missing(names))
+        return {archives[0] for archives in untried if archives}
 
     def build(self, names: Sequence[str]) -> None:
         """Build what is still missing or out of date."""
@@ -58,27 +71,27 @@ class Programs:
             missing += self._missing(["helm-engine"])
         unfinished = self._folder / ".unfinished"
         try:
-            self._build.build([PACKAGES[name] for name in missing], unfinished)
+            self._build.build([self._packages[name] for name in missing], unfinished)
         finally:
             # Also when it was interrupted: what is finished need not be built again.
             for name in missing:
-                if program := self._build.finished(PACKAGES[name], unfinished):
-                    self._put(name, program, self._build.recipe(PACKAGES[name]))
+                if program := self._build.finished(self._packages[name], unfinished):
+                    self._put(name, program, self._build.recipe(self._packages[name]))
             shutil.rmtree(unfinished, ignore_errors=True)
 
     def missing_packages(self, names: Sequence[str]) -> list[str]:
         """The Go packages of the programs that are missing or out of date."""
-        return [PACKAGES[name] for name in self._missing(names)]
+        return [self._packages[name] for name in self._missing(names)]
 
     def _missing(self, names: Sequence[str]) -> list[str]:
-        return [name for name in names if not self._is_current(name)]
+        return [name for name in names if name in self._packages and not self._is_current(name)]
 
     def _is_current(self, name: str) -> bool:
         stamp = self._folder / ".stamps" / name
         if not (stamp.is_file() and (self._folder / name).is_file()):
             return False
-        archive = self._archives.get(name)
-        return stamp.read_text() in {self._build.recipe(PACKAGES[name]), archive.checksum if archive else None}
+        checksums = (archive.checksum for archive in self._archives[name])
+        return stamp.read_text() in {self._build.recipe(self._packages[name]), *checksums}
 
     def _take_download(self, archive: Archive, name: str, program: Path) -> None:
         self._put(name, program, archive.checksum)

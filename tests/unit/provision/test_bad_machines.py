@@ -107,7 +107,8 @@ def test_two_concurrent_make_calls_build_once(checkout: Checkout) -> None:
     )
     outputs = [first.communicate(timeout=120)[0], second.communicate(timeout=120)[0]]
     assert [first.returncode, second.returncode] == [0, 0]
-    assert len([line for line in checkout.log() if line.startswith("go build")]) == 1
+    builds = [line for line in checkout.log() if line.startswith("go build")]
+    assert len(builds) == len(set(builds)) > 0
     assert any("Another make prepares this checkout: waiting for it." in output for output in outputs)
 
 

@@ -5,8 +5,10 @@ import io
 import re
 import tarfile
 import threading
+import zipfile
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
 import pytest
 from provision import downloads
@@ -113,6 +115,41 @@ def test_programs_missing_on_the_mirror_are_built(pinned: Checkout) -> None:
     assert built(pinned) == ["github.com/olareg/olareg/cmd/olareg"]
 
 
+def _pin_cosign(checkout: Checkout, mirror: Mirror, *files: tuple[str, bytes]) -> None:
+    mirror.files |= {f"/{name}": content for name, content in files}
+    entries = [
+        f'[source-{number}]\nurl = "https://publisher.invalid/{name}"\nprograms = ["cosign"]\n'
+        f'sha256.{this_platform()} = "{hashlib.sha256(content).hexdigest()}"\n'
+        for number, (name, content) in enumerate(files)
+    ]
+    (checkout.root / "tools/prebuilt.toml").write_text("\n".join(entries))
+
+
+def test_the_next_source_is_tried_before_a_program_is_built(pinned: Checkout, mirror: Mirror) -> None:
+    _pin_cosign(pinned, mirror, ("first", b"one"), ("second", b"two"), ("third", b"three"))
+    mirror.files["/first"] = b"replaced"
+    assert pinned.prepare("--only", "cosign").returncode == 0
+    assert ((pinned.bin / "cosign").read_bytes(), built(pinned)) == (b"two", [])
+    assert pinned.prepare("--only", "cosign").stdout == ""
+
+
+def test_a_program_is_taken_from_a_conda_package(pinned: Checkout, mirror: Mirror, tmp_path: Path) -> None:
+    content, package = io.BytesIO(), io.BytesIO()
+    with tarfile.open(fileobj=content, mode="w") as archive:
+        for name in ("share/bash-completion/completions/cosign", "bin/cosign"):
+            member = tarfile.TarInfo(name)
+            member.size = len(name)
+            archive.addfile(member, io.BytesIO(name.encode()))
+    with zipfile.ZipFile(package, "w") as zipped:
+        zipped.writestr("pkg-cosign-1.tar.zst", content.getvalue())
+    _pin_cosign(pinned, mirror, ("cosign-1.conda", package.getvalue()))
+    # Not every machine has zstd.
+    (tmp_path / "programs/zstd").write_text("#!/bin/sh\nexec cat\n")
+    (tmp_path / "programs/zstd").chmod(0o755)
+    assert pinned.prepare("--only", "cosign").returncode == 0
+    assert (pinned.bin / "cosign").read_text() == "bin/cosign"
+
+
 def test_downloads_can_be_turned_off(pinned: Checkout) -> None:
     assert pinned.prepare("--only", "helm", LOCKFLIGHT_PREBUILT="off").returncode == 0
     assert (pinned.bin / "helm").read_text() == "built from source"
@@ -160,11 +197,15 @@ def test_prebuilt_programs_have_the_versions_of_go_mod() -> None:
     modules = required_modules(ROOT / "tools/go.mod")
     kubernetes = modules["k8s.io/kubernetes"].rpartition(".")[0]
     wanted = {"helm": modules["helm.sh/helm/v4"], "kwok": modules["sigs.k8s.io/kwok"]}
+    cosign = required_modules(ROOT / "tools/cosign/go.mod")["github.com/sigstore/cosign/v3"]
+    wanted["cosign"] = cosign.removeprefix("v").rpartition(".")[0]
     for platform in ("linux-amd64", "linux-arm64", "darwin-amd64", "darwin-arm64"):
         archives = pinned_archives(ROOT / "tools/prebuilt.toml", platform)
-        assert {"etcd", "helm", "kube-apiserver", "kubectl", "kwok"} <= {p for a in archives for p in a.programs}
+        assert {"cosign", "etcd", "helm", "kube-apiserver", "kubectl", "kwok"} <= {
+            p for a in archives for p in a.programs
+        }
         for archive in archives:
-            # The patch level of Kubernetes may differ: its programs are not all published for each.
+            # The patch level of Kubernetes and cosign may differ: their programs are not all published for each.
             assert f"{wanted.get(archive.programs[0], kubernetes)}" in archive.url
             assert len(archive.checksum) == {"sha256": 64, "sha512": 128}[archive.algorithm]
 

@@ -23,7 +23,7 @@ def test_the_demo_does_not_wait_for_programs_that_it_can_do_without(checkout: Ch
     assert checkout.prepare("--demo").returncode == 0
     assert {file.name for file in checkout.bin.iterdir() if file.is_file()} == set(PACKAGES) - {"celcheck"}
     assert checkout.prepare().returncode == 0
-    assert checkout.log()[-1] == "go build ./celcheck"
+    assert checkout.log()[-2:] == ["go build ./celcheck", "go build github.com/sigstore/cosign/v3/cmd/cosign"]
 
 
 def test_a_program_of_ours_is_built_again_when_its_source_changes(checkout: Checkout) -> None:
