@@ -768,6 +768,114 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              covers:
+                description: 'For each environment: all releases since the running one. Kept once the change is used there.
+                  Not part of the plan digest.'
+                items:
+                  description: 'The releases that a deployment brings to one environment: the new one, and all since the
+                    running one.'
+                  properties:
+                    authors:
+                      description: Creators and authors of all these releases. They cannot decide.
+                      items:
+                        description: Somebody who created releases, or is an author of their source.
+                        properties:
+                          name:
+                            description: The creator, or the author as source.authors names them.
+                            maxLength: 512
+                            type: string
+                          versions:
+                            description: Versions of the releases, lowest first. In covers, only the highest.
+                            items:
+                              maxLength: 253
+                              type: string
+                            maxItems: 1024
+                            type: array
+                        required:
+                        - name
+                        - versions
+                        type: object
+                      maxItems: 1024
+                      type: array
+                    comparisons:
+                      description: The comparison in Git with each running release that names its commit.
+                      items:
+                        description: The commits between a running release and the new one.
+                        properties:
+                          base:
+                            description: Commit or tag of the running release.
+                            maxLength: 128
+                            type: string
+                          head:
+                            description: Commit or tag of the new release.
+                            maxLength: 128
+                            type: string
+                          url:
+                            description: The comparison on the Git server. Absent if the kind of server is not known.
+                            maxLength: 1024
+                            pattern: ^https?://\S+$
+                            type: string
+                        required:
+                        - base
+                        - head
+                        type: object
+                      maxItems: 32
+                      type: array
+                    environment:
+                      description: Name of the environment. For a bulk change, stack/environment.
+                      maxLength: 253
+                      type: string
+                    moreVersions:
+                      description: Number of versions not listed.
+                      format: int64
+                      type: integer
+                    moreWorkItems:
+                      description: Number of work items not listed.
+                      format: int64
+                      type: integer
+                    since:
+                      description: Versions that were running. Empty if none was, so that all earlier releases count.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 32
+                      type: array
+                    versions:
+                      description: Versions of the releases, highest first, including those that were deleted.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 256
+                      type: array
+                    workItems:
+                      description: Work items of the releases, those of the highest version first.
+                      items:
+                        description: An entry in the scope of a release.
+                        properties:
+                          id:
+                            description: ID in the issue tracker.
+                            maxLength: 64
+                            type: string
+                          title:
+                            description: One-line summary.
+                            maxLength: 256
+                            type: string
+                          version:
+                            description: The first version that has it.
+                            maxLength: 253
+                            type: string
+                        required:
+                        - id
+                        - title
+                        - version
+                        type: object
+                      maxItems: 256
+                      type: array
+                  required:
+                  - environment
+                  type: object
+                maxItems: 128
+                type: array
               debts:
                 description: 'What is still due: gates bypassed by an emergency, its ratification and its review.'
                 items:
@@ -984,6 +1092,119 @@ spec:
                   - at
                   type: object
                 maxItems: 128
+                type: array
+              obstacles:
+                description: 'For an emergency that has not begun: the gates that its approval does not open.'
+                items:
+                  description: A gate that the approval of an emergency does not open.
+                  properties:
+                    environment:
+                      description: Name of the environment.
+                      maxLength: 253
+                      type: string
+                    freezes:
+                      description: 'For gate Freeze: the freezes that close it.'
+                      items:
+                        description: A freeze that holds the change, and the ways past it.
+                        properties:
+                          end:
+                            description: 'End of the freeze. Absent: until it is lifted.'
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          lift:
+                            description: Approvals required to lift it.
+                            items:
+                              description: How many different people with a role are required.
+                              properties:
+                                count:
+                                  description: Number of different people. Default 1.
+                                  format: int64
+                                  maximum: 10
+                                  minimum: 1
+                                  type: integer
+                                role:
+                                  description: The role, as named in RBAC (approvalroles).
+                                  maxLength: 40
+                                  minLength: 1
+                                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                                  type: string
+                              required:
+                              - role
+                              type: object
+                            maxItems: 16
+                            type: array
+                          liftable:
+                            description: False for a critical date of a calendar.
+                            type: boolean
+                          name:
+                            description: Name of the FreezeWindow, or of the critical date.
+                            maxLength: 253
+                            type: string
+                          namespace:
+                            description: Namespace of the freeze. In the operator's, it applies to all stacks.
+                            maxLength: 253
+                            type: string
+                          override:
+                            description: 'Approvals that override it. Empty: it cannot be overridden.'
+                            items:
+                              description: How many different people with a role are required.
+                              properties:
+                                count:
+                                  description: Number of different people. Default 1.
+                                  format: int64
+                                  maximum: 10
+                                  minimum: 1
+                                  type: integer
+                                role:
+                                  description: The role, as named in RBAC (approvalroles).
+                                  maxLength: 40
+                                  minLength: 1
+                                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                                  type: string
+                              required:
+                              - role
+                              type: object
+                            maxItems: 16
+                            type: array
+                          overrideRequested:
+                            description: True if spec.freezeOverride names it.
+                            type: boolean
+                          reason:
+                            description: Reason for the freeze.
+                            maxLength: 256
+                            type: string
+                          start:
+                            description: Start of the freeze, if it begins before a deployment would end.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                        required:
+                        - namespace
+                        - name
+                        - reason
+                        type: object
+                      maxItems: 16
+                      type: array
+                    gate:
+                      description: Name of the gate.
+                      maxLength: 32
+                      type: string
+                    message:
+                      description: What the gate reports.
+                      maxLength: 1024
+                      type: string
+                    reason:
+                      description: Machine-readable reason in CamelCase.
+                      maxLength: 64
+                      type: string
+                  required:
+                  - environment
+                  - gate
+                  - reason
+                  - message
+                  type: object
+                maxItems: 32
                 type: array
               phase:
                 description: ITIL phase of the change, for people.

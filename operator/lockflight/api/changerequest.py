@@ -41,7 +41,9 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
+from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
+from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 
 
@@ -509,6 +511,11 @@ class ChangeRequestStatus(Schema):
     )
     plans: Annotated[tuple[ChangePlan, ...], Field(max_length=128)] = ()
     plan_digest: Digest | None = Field(None, description="Digest of all plans, to which approvals are bound.")
+    covers: Annotated[tuple[Coverage, ...], Field(max_length=128)] = Field(
+        (),
+        description="For each environment: all releases since the running one. Kept once the change is used there. "
+        "Not part of the plan digest.",
+    )
     risk: ChangeRisk | None = None
     conflicts: Annotated[tuple[Conflict, ...], Field(max_length=64)] = Field(
         (), description="Changes with an overlapping schedule for the same target."
@@ -518,6 +525,9 @@ class ChangeRequestStatus(Schema):
     )
     freezes: Annotated[tuple[FreezeInSchedule, ...], Field(max_length=64)] = Field(
         (), description="Freezes during the schedule from which the change is not exempt."
+    )
+    obstacles: Annotated[tuple[ClosedGate, ...], Field(max_length=MAX_OBSTACLES)] = Field(
+        (), description="For an emergency that has not begun: the gates that its approval does not open."
     )
     plan_digest_demanded: bool = Field(
         False, description="True for high risk in production: approvers must send the planDigest they reviewed."

@@ -129,6 +129,7 @@ for _command in (
     changelife.review,
     changelife.hold,
     changelife.unhold,
+    changelife.override,
     changelife.cancel,
     changelife.regularize,
     reopen,

@@ -133,6 +133,22 @@ def unhold(app: App, change: str) -> None:
 
 @click.command(cls=Command)
 @change_argument
+@click.option("--freeze", "freezes", multiple=True, required=True, help="Freeze to override; repeat.")
+@click.option("--reason", required=True, help="Why the change cannot wait until the freeze ends.")
+@command_options
+@pass_app
+def override(app: App, change: str, freezes: Sequence[str], reason: str) -> None:
+    """Ask to override a freeze. The change then has to be approved again, also by those whom the freeze names.
+
+    This edits the change, so you cannot approve it afterwards.
+    """
+    before = get(app, ChangeRequest, change).spec.freeze_override
+    windows = list(dict.fromkeys((*(before.windows if before else ()), *freezes)))
+    _edited(app, change, {"freezeOverride": {"windows": windows, "justification": reason}}, "asks for an override")
+
+
+@click.command(cls=Command)
+@change_argument
 @click.option("--reason", required=True, help="Reason, stored in the object.")
 @command_options
 @pass_app

@@ -25,6 +25,7 @@ from lockflight.cli.release import ensure_release, source
 from lockflight.cli.releasespec import Origin, build, components
 from lockflight.cli.rollback import ran_before, runs_there
 from lockflight.policy.changes.automatic import draft_rollback_plan, promotion_name
+from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.environments.settings import DEFAULT_SEVERITIES
 
 _ROLE = re.compile(r'"role":"([^"]+)"')
@@ -35,7 +36,7 @@ def emergency() -> None:
     """Roll back or promote a release because of an incident, with a single command.
 
     Creates the change, the promotion and, if needed, the release. Prints the command with which somebody on call
-    approves it. You cannot approve it yourself.
+    approves it, and everything that would still hold it, such as a freeze. You cannot approve it yourself.
     """
 
 
@@ -284,6 +285,12 @@ def _tell(app: App, change: ChangeRequest, target: Environment) -> None:
         output.line(f"approve: lockflight -n {app.namespace} approve {name} --role {role}")
     if status.how_to_approve:
         output.line(f"or with kubectl: {status.how_to_approve}")
+    if status.obstacles:
+        output.line(f"{HEADING}:")
+    for obstacle, ways_past in describe_closed_gates(change):
+        output.line(obstacle, 2)
+        for text in ways_past:
+            output.line(text, 4)
 
 
 def _show(app: App, written: Manifest, plural: str, result: str) -> None:

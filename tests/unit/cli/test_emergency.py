@@ -166,3 +166,22 @@ def test_a_severity_that_is_not_allowed_writes_nothing() -> None:
     assert result.exit_code == 1
     assert "only accepts emergencies of severity Sev1, but INC-77 is Sev2" in result.stderr
     assert server.writes == []
+
+
+def test_a_freeze_is_named_at_once_with_a_command_that_asks_to_override_it() -> None:
+    server = api()
+    freeze = {"namespace": "lockflight-system", "name": "year-end", "reason": "audit", "override": [{"role": "cto"}]}
+    gate = {"environment": "production", "gate": "Freeze", "reason": "FreezeActive", "message": "", "freezes": [freeze]}
+
+    def look(_: int) -> None:
+        found = server.objects["ChangeRequest", STACK, NAME]
+        found["status"] = {"observedGeneration": 1, "howToApprove": "kubectl …", "obstacles": [gate]}
+        found["metadata"]["generation"] = 1
+
+    said = run(server, *BACK, clock=Clock(look)).stdout
+    assert "production: company-wide freeze lockflight-system/year-end (audit) until it is lifted" in said
+    command = next(line for line in said.splitlines() if "1 cto can override it" in line).partition(": lockflight ")[2]
+    result = run(server, *command.split())
+    assert result.exit_code == 0, result.output
+    asked = server.objects["ChangeRequest", STACK, NAME]["spec"]["freezeOverride"]
+    assert asked == {"windows": ["year-end"], "justification": "INC-77"}

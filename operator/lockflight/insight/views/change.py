@@ -7,6 +7,7 @@ from itertools import groupby
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
+from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
@@ -14,6 +15,8 @@ from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.wording import Fact, one_line, short, when
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes.bulk import with_all_targets
+from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
+from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS
 
@@ -119,10 +122,14 @@ def title(change: ChangeRequest) -> str:
     return f"{change.metadata.name}: {change.spec.title} ({change.spec.type.value}, {phase})"
 
 
-def facts(change_diff: ChangeDiff, zone: tzinfo | None = None) -> Iterator[Fact]:
-    """What to know before deciding, except for the differences. Times are in the time zone ``zone``."""
+def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = False) -> Iterator[Fact]:
+    """What to know before deciding, except for the differences. Times are in the time zone ``zone``.
+
+    ``brief`` leaves out obstacles and the releases that it covers, for a page that shows them elsewhere.
+    """
     change = change_diff.change
     spec, status = change.spec, change.status
+    yield from () if brief else obstacles(change)
     yield Fact("reason", spec.reason)
     yield Fact("raised by", f"{change.metadata.creator or spec.requested_by or 'unknown'}{_claimed(change)}")
     if spec.schedule:
@@ -134,6 +141,7 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None) -> Iterator[Fact]
     for ref in spec.external_refs:
         yield Fact(ref.system, ref.id, url=ref.url)
     yield from _release(change_diff)
+    yield from () if brief else coverage_facts(status.covers)
     if spec.hotfix:
         yield Fact("hotfix", f"{spec.hotfix.defect}, confirmed by the calendar's hotfix approvals")
     yield from _risk(change)
@@ -146,6 +154,36 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None) -> Iterator[Fact]
         steps = tuple(f"{number}. {step}" for number, step in enumerate(plan.steps, 1))
         yield Fact("rollback", f"{plan.strategy.value}{until}", steps)
     yield Fact("plan digest", status.plan_digest or f"none yet: {status.waits_for or 'not planned'}")
+
+
+def obstacles(change: ChangeRequest) -> list[Fact]:
+    """What would still hold an emergency after its approval, with the ways past it."""
+    return [Fact("also held by", text, ways_past) for text, ways_past in describe_closed_gates(change)]
+
+
+def coverage_facts(covers: Iterable[Coverage]) -> Iterator[Fact]:
+    """For each environment: the releases since the running one, with authors, work items, and commits."""
+    for each in covers:
+        yield Fact(f"releases for {each.environment}", describe_versions(each))
+        if each.authors:
+            yield Fact(f"authors for {each.environment}", ", ".join(author.name for author in each.authors))
+        if each.work_items:
+            count = len(each.work_items) + each.more_work_items
+            yield Fact(f"work items for {each.environment}", str(count), tuple(describe_work_items(each)))
+        for comparison in each.comparisons:
+            yield Fact(f"commits for {each.environment}", f"{comparison.base}...{comparison.head}", url=comparison.url)
+
+
+def coverage_rows(covers: Iterable[Coverage]) -> Iterator[tuple[str, str]]:
+    """The same as names and texts, for agendas and reports."""
+    for each in covers:
+        rows = {
+            "Releases": describe_versions(each),
+            "Authors": ", ".join(author.name for author in each.authors),
+            "Work items": "; ".join(describe_work_items(each)),
+            "Commits": " ".join(map(describe_comparison, each.comparisons)),
+        }
+        yield from ((f"{name} for {each.environment}", text) for name, text in rows.items() if text)
 
 
 def period(start: datetime, end: datetime | None, zone: tzinfo | None) -> str:
@@ -424,6 +462,8 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
             }
             for row in change_diff.environments
         ],
+        "covers": [each.dump() for each in change.status.covers],
+        "obstacles": [gate.dump() for gate in change.status.obstacles],
         "approvals": [a.dump() for a in change.status.approvals],
     }
 

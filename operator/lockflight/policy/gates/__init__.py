@@ -1,7 +1,7 @@
 """Evaluates the gates of a promotion. All gates are always evaluated, and a gate that fails with an error is closed."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 from typing import Final
@@ -72,20 +72,32 @@ def evaluate_all(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
 
     A gate is open only if it is in all clusters of the environment.
     """
+    return _evaluate_clusters(s, now, assume_approval=False)
+
+
+def evaluate_as_approved(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
+    """Like ``evaluate_all``, but an emergency skips gates as if it were approved. Only for showing, never to decide."""
+    return _evaluate_clusters(s, now, assume_approval=True)
+
+
+def _evaluate_clusters(s: Snapshot, now: datetime, *, assume_approval: bool) -> tuple[NamedVerdict, ...]:
     if not s.other_clusters:
-        return _evaluate_cluster(s, now)
+        return _evaluate_cluster(s, now, assume_approval=assume_approval)
     return merge_clusters(
         {
-            each.environment.cluster if each.environment else "": _evaluate_cluster(each, now)
+            each.environment.cluster if each.environment else "": _evaluate_cluster(
+                each, now, assume_approval=assume_approval
+            )
             for each in (s, *s.other_clusters)
         }
     )
 
 
-def _evaluate_cluster(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
+def _evaluate_cluster(s: Snapshot, now: datetime, *, assume_approval: bool) -> tuple[NamedVerdict, ...]:
     verdicts = {row.gate: row.verdict for row in evaluate(reasons.GATES, s, now)}
     bypass = emergency_bypass(s, verdicts[reasons.CHANGE_CONTROL])
     if bypass is not None:
+        bypass = replace(bypass, approved=True) if assume_approval else bypass
         verdicts = bypass.apply(verdicts, now, evaluate_one)
     return tuple(NamedVerdict(name, verdict) for name, verdict in verdicts.items())
 

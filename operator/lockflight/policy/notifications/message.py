@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from hashlib import sha256
-from typing import Final
+from typing import Any, Final
 from urllib.parse import quote
 
 from lockflight.api.notifier import News
@@ -49,6 +49,8 @@ class Item:
     """Further facts for programs."""
     details_by_stack: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The details for receivers in one stack only, if the item concerns several."""
+    lists: Mapping[str, list[dict[str, Any]]] = field(default_factory=dict)
+    """Further facts for programs, as they are in the status of the object."""
 
     def seen_from(self, stack: str) -> "Item":
         """The item without what it says about other stacks."""

@@ -188,6 +188,7 @@ def _data(item: Item, base: str) -> dict[str, Any]:
         "due": _time(item.due) if item.due else None,
         "link": link(base, item),
         **item.data,
+        **item.lists,
     }
     return {key: value for key, value in fields.items() if value not in (None, "", [])}
 

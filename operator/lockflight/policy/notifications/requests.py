@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.freezewindow import FreezeWindow
@@ -15,8 +16,10 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import reviews
 from lockflight.policy.changes.back_out import back_out_until
+from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.changes.emergency import describe_debt, open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_sign_off, missing_approvals
+from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -30,6 +33,10 @@ DUE_SOON: Final = timedelta(days=1)
 REMINDER: Final = timedelta(days=7)
 """How often a review is requested again."""
 REVIEW_REQUESTED: Final = "change.reviewRequested"
+_MAX_LINE: Final = 1200
+"""Long enough for a link, or for the message of a gate with its command."""
+_MAX_WORK_ITEMS: Final = 20
+"""How many work items a request lists. Its page has the others."""
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
@@ -55,13 +62,14 @@ def change_requests(change: ChangeRequest, release: Release | None) -> Iterator[
             remind_from=request.by if owes_ratification(change) else None,
             environments=environments_of(change),
             data={"planDigest": status.plan_digest or ""},
+            lists={"obstacles": [gate.dump() for gate in status.obstacles]},
             details_by_stack={
                 row.stack: _about_change(change, request, row.stack) for row in change.spec.releases or ()
             },
         )
 
 
-def _about_change(change: ChangeRequest, request: DecisionRequest, stack: str | None = None) -> tuple[str, str]:
+def _about_change(change: ChangeRequest, request: DecisionRequest, stack: str | None = None) -> tuple[str, ...]:
     """Of a bulk change, only what it releases in ``stack``, if that is given."""
     spec, risk = change.spec, change.status.risk
     rows = [row for row in spec.releases or () if stack in (None, row.stack)]
@@ -70,7 +78,26 @@ def _about_change(change: ChangeRequest, request: DecisionRequest, stack: str | 
         releases = spec.activity.kind.value
     level = risk.effective.value if risk else "unknown"
     text = f"{releases} in {', '.join(spec.environments)}, {spec.type.value} change, risk: {level}"
-    return plain(text), _missing(request)
+    covers = [each for each in change.status.covers if stack is None or each.environment.startswith(f"{stack}/")]
+    brought = (line for each in covers for line in _brought(each, max(1, _MAX_WORK_ITEMS // len(covers))))
+    return plain(text), _missing(request), *_obstacles(change), *brought
+
+
+def _brought(covers: Coverage | None, limit: int = _MAX_WORK_ITEMS) -> Iterator[str]:
+    """The releases, their work items, and the comparison in Git; nothing if the title says it all."""
+    if covers is None or not (covers.versions[1:] or covers.work_items or covers.comparisons):
+        return
+    yield plain(f"Releases for {covers.environment}: {describe_versions(covers)}")
+    yield from (plain(f"- {item}") for item in describe_work_items(covers, limit))
+    yield from (plain(f"Commits: {describe_comparison(each)}", _MAX_LINE) for each in covers.comparisons[:4])
+
+
+def _obstacles(change: ChangeRequest) -> Iterator[str]:
+    if change.status.obstacles:
+        yield f"{HEADING}:"
+    for obstacle, ways_past in describe_closed_gates(change):
+        yield plain(f"- {obstacle}", _MAX_LINE)
+        yield from (f"  {plain(text, _MAX_LINE)}" for text in ways_past)
 
 
 def review_requests(

@@ -35,7 +35,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200) -> web.Respon
         what=subject(change),
         risk=risk(change),
         found=material,
-        facts=list(view.facts(material, visit.zone)),
+        facts=list(view.facts(material, visit.zone, brief=True)),
         view=view,
         panel=await decisions.panel(visit, stack, asked_to_approve(change, material.release)),
         refused=refused,

@@ -1,0 +1,215 @@
+"""Which releases a deployment covers, who made them, and what they contain.
+
+A release contains all lower versions of its application, except that a hotfix contains only its base and what that
+contains. A deployment covers its release, and whatever that contains and a running release lacks. See ADR 0187.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from lockflight.api.coverage import (
+    MAX_AUTHORS,
+    MAX_LISTED,
+    Comparison,
+    Contribution,
+    Coverage,
+    WorkItem,
+)
+from lockflight.api.release import Release
+from lockflight.policy.changes.git_links import comparison_url, is_same_repository
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.versions import version_order
+
+_MAX_RUNNING: Final = 32
+
+
+def running_versions(*targets: Iterable[Revision]) -> tuple[str, ...]:
+    """The versions that run in these targets, lowest first; empty if nothing known runs in one of them."""
+    versions: set[str] = set()
+    for revisions in targets:
+        deployed = {r.version.replace("_", "+") for r in revisions if r.status is HelmStatus.DEPLOYED}
+        known = set(filter(_is_version, deployed))
+        if not known:
+            return ()
+        versions |= known
+    return tuple(sorted(versions, key=_order))
+
+
+def coverage(
+    environment: str,
+    release: Release,
+    releases: Mapping[str, Release],
+    running: Sequence[str],
+    previous: Coverage | None = None,
+    limit: int = MAX_LISTED,
+) -> Coverage:
+    """What ``release`` brings where the versions ``running`` run. ``releases`` are those of its application.
+
+    What ``previous`` says about releases that were deleted since is kept. At most ``limit`` versions and work items are
+    listed, but all authors.
+    """
+    everything = {**releases, release.metadata.name: release}
+    new, old = _lineage(release, everything), [_lineage_of_version(version, everything) for version in running]
+    names_by_version = _names_by_version(everything.values(), previous.authors if previous else ())
+    known = {*names_by_version, *(previous.versions if previous else ())}
+    versions = sorted(
+        (v for v in known if v == release.spec.version or _is_brought(v, new, old)), key=_order, reverse=True
+    )
+    highest = {name: version for version in reversed(versions) for name in names_by_version.get(version, ())}
+    authors = tuple(Contribution(name=name, versions=(version,)) for name, version in sorted(highest.items()))
+    items = _work_items(versions, everything.values(), previous)
+    return Coverage(
+        environment=environment,
+        since=tuple(running[:_MAX_RUNNING]),
+        versions=tuple(versions[:limit]),
+        more_versions=len(versions[limit:]),
+        authors=authors[:MAX_AUTHORS],
+        work_items=items[:limit],
+        more_work_items=len(items[limit:]),
+        comparisons=tuple(dict.fromkeys(_comparisons(release, everything.values(), running)))[:_MAX_RUNNING],
+    )
+
+
+def coverage_of_target(s: Snapshot, previous: Coverage | None = None, limit: int = MAX_LISTED) -> Coverage | None:
+    """What the promotion brings, according to Helm's storage in all its clusters; None without a release."""
+    if s.release is None:
+        return None
+    running = running_versions(*(each.revisions for each in (s, *s.other_clusters)))
+    name = previous.environment if previous else s.promotion.spec.environment_ref.name
+    return coverage(name, s.release, s.releases_by_name, running, previous, limit)
+
+
+def listed_per_environment(environments: int) -> int:
+    """How many versions and work items a change lists for each of its environments, so that it stays small."""
+    return min(MAX_LISTED, 2 * MAX_LISTED // max(environments, 1))
+
+
+@dataclass(frozen=True, slots=True)
+class _Lineage:
+    """The versions that a release contains."""
+
+    up_to: str
+    """The last regular version, with all lower ones."""
+    fixes: frozenset[str] = frozenset()
+    """Hotfixes and configuration releases that it is based on or declares to include, and itself."""
+
+    def contains(self, version: str) -> bool:
+        """Whether the commits of that version are in the release."""
+        return version in self.fixes or version_order(version) <= version_order(self.up_to)
+
+
+def _lineage(release: Release, releases: Mapping[str, Release]) -> _Lineage:
+    """If the base of a hotfix is gone, the hotfix counts as a regular release: in doubt, it contains more."""
+    chain = [release]
+    while (ref := chain[-1].spec.based_on) and (base := releases.get(ref.name)) and base not in chain:
+        chain.append(base)
+    pending, included = list(chain), {each.metadata.name: each for each in chain}
+    while pending:
+        spec = pending.pop().spec
+        for name in (*spec.includes, *((spec.based_on.name,) if spec.based_on else ())):
+            if name in releases and name not in included:
+                included[name] = releases[name]
+                pending.append(releases[name])
+    # A configuration release also follows the earlier configurations of its base.
+    configurations = (
+        other.spec.version
+        for each in chain
+        for other in releases.values()
+        if other.spec.version.partition("+")[0] == each.spec.version.partition("+")[0]
+        and version_order(other.spec.version) <= version_order(each.spec.version)
+    )
+    fixes = frozenset((*(each.spec.version for each in included.values()), *configurations))
+    return _Lineage(chain[-1].spec.version, fixes)
+
+
+def _lineage_of_version(version: str, releases: Mapping[str, Release]) -> _Lineage:
+    release = next((each for each in releases.values() if each.spec.version == version), None)
+    return _lineage(release, releases) if release is not None else _Lineage(version)
+
+
+def _is_brought(version: str, new: _Lineage, running: Collection[_Lineage]) -> bool:
+    return new.contains(version) and not (running and all(each.contains(version) for each in running))
+
+
+def _names_by_version(releases: Iterable[Release], recorded: Iterable[Contribution] = ()) -> dict[str, set[str]]:
+    """Creators and authors of the releases, of those in their status, and of those in ``recorded``."""
+    names: dict[str, set[str]] = defaultdict(set)
+    contributions = list(recorded)
+    for release in releases:
+        source, creator = release.spec.source, release.metadata.creator
+        names[release.spec.version].update(filter(None, (creator, *(source.authors if source else ()))))
+    for each in contributions:
+        for version in each.versions:
+            names[version].add(each.name)
+    return dict(names)
+
+
+def _work_items(
+    versions: Sequence[str], releases: Collection[Release], previous: Coverage | None
+) -> tuple[WorkItem, ...]:
+    """Each work item of ``versions`` once, with the first version that has it."""
+    by_version: dict[str, list[WorkItem]] = {version: [] for version in versions}
+    for release in sorted(releases, key=lambda each: each.metadata.name):
+        version = release.spec.version
+        if version in by_version:
+            by_version[version] += (WorkItem(id=i.id, title=i.title, version=version) for i in release.spec.scope)
+    for item in previous.work_items if previous else ():
+        if item.version in by_version:
+            by_version[item.version].append(item)
+    first: dict[str, WorkItem] = {}
+    for version in reversed(versions):
+        for item in by_version[version]:
+            first.setdefault(item.id, item)
+    return tuple(sorted(first.values(), key=lambda item: _order(item.version), reverse=True))
+
+
+def _comparisons(release: Release, releases: Iterable[Release], running: Collection[str]) -> Iterator[Comparison]:
+    """A comparison with each running release. Going back has none: it would show no commits."""
+    new = release.spec.source
+    for each in sorted(releases, key=lambda each: _order(each.spec.version)):
+        old, version = each.spec.source, each.spec.version
+        if new is None or old is None or version not in running or _order(version) >= _order(release.spec.version):
+            continue
+        base, head = old.revision or old.tag, new.revision or new.tag
+        if base and head and base != head:
+            repository = new.repository or ""
+            has_moved = old.repository is not None and not is_same_repository(old.repository, repository)
+            yield Comparison(base=base, head=head, url=None if has_moved else comparison_url(repository, base, head))
+
+
+def _order(version: str) -> tuple[object, ...]:
+    """Also orders versions that differ only in their build metadata."""
+    return *version_order(version), version
+
+
+def _is_version(text: str) -> bool:
+    try:
+        version_order(text)
+    except ValueError:
+        return False
+    return True
+
+
+# In words
+
+
+def describe_versions(covers: Coverage) -> str:
+    """Such as ``1.2.0, 1.1.0 (since 1.0.0)``."""
+    shown, more = covers.versions[:10], len(covers.versions[10:]) + covers.more_versions
+    since = f"since {', '.join(covers.since)}" if covers.since else "nothing ran there before"
+    return f"{', '.join(shown)}{f' and {more} more' if more else ''} ({since})"
+
+
+def describe_work_items(covers: Coverage, limit: int = MAX_LISTED) -> list[str]:
+    """Up to ``limit`` work items with their version, and how many more there are."""
+    more = len(covers.work_items[limit:]) + covers.more_work_items
+    items = [f"{item.id} {item.title} ({item.version})" for item in covers.work_items[:limit]]
+    return [*items, f"and {more} more"] if more else items
+
+
+def describe_comparison(comparison: Comparison) -> str:
+    """The link, or else both commits."""
+    return comparison.url or f"{comparison.base}...{comparison.head}"

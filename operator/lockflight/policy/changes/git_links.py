@@ -1,0 +1,131 @@
+"""Links to the comparison of two commits on a Git server."""
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+from urllib.parse import quote, unquote, urlsplit
+
+_SCP: Final = re.compile(r"(?:[^/@:]+@)?(?P<host>[^/@:]+):(?P<path>.+)")
+"""The short form of an SSH address, such as git@github.com:bank/payments.git."""
+_HOST: Final = re.compile(r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?")
+_REF: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+/-]*")
+_COMMIT: Final = re.compile(r"[0-9a-fA-F]{7,64}")
+_SSH_HOSTS: Final = {
+    "ssh.github.com": "github.com",
+    "altssh.gitlab.com": "gitlab.com",
+    "altssh.bitbucket.org": "bitbucket.org",
+}
+_BITBUCKET_SSH_PORT: Final = 7999
+_MAX_URL: Final = 1024
+
+
+@dataclass(frozen=True, slots=True)
+class _Repository:
+    """The web page of a repository, and the form of its comparisons."""
+
+    page: str
+    form: str
+
+
+_GITHUB: Final = "/compare/{base}...{head}"
+"""Also that of Gitea and Forgejo."""
+_GITLAB: Final = "/-/compare/{base}...{head}"
+_BITBUCKET_CLOUD: Final = "/branches/compare/{head}%0D{base}"
+_BITBUCKET_DATA_CENTER: Final = "/compare/commits?sourceBranch={head}&targetBranch={base}"
+_AZURE: Final = "/branchCompare?baseVersion={base}&targetVersion={head}"
+
+
+def comparison_url(repository: str, base: str, head: str) -> str | None:
+    """The page that compares two commits or tags; None if the address does not show the kind of server.
+
+    It is always an HTTP or HTTPS address, without the credentials, query, or fragment of ``repository``.
+    """
+    found = _parse(repository)
+    if found is None or not all(_REF.fullmatch(ref) and ".." not in ref for ref in (base, head)):
+        return None
+    if found.form == _AZURE:
+        base, head = (f"{'GC' if _COMMIT.fullmatch(ref) else 'GT'}{ref}" for ref in (base, head))
+    url = found.page + found.form.format(base=quote(base), head=quote(head))
+    return url if len(url) <= _MAX_URL else None
+
+
+def is_same_repository(one: str, other: str) -> bool:
+    """Whether both addresses name one repository, such as by SSH and by HTTPS."""
+    first, second = _parse(one), _parse(other)
+    return first.page.lower() == second.page.lower() if first and second else one == other
+
+
+def _parse(address: str) -> _Repository | None:
+    address = address.strip().removeprefix("git+")
+    if "://" not in address:
+        short = _SCP.fullmatch(address)
+        address = f"ssh://{short['host']}/{short['path']}" if short else f"https://{address}"
+    try:
+        url = urlsplit(address)
+        host, port = url.hostname or "", url.port
+    except ValueError:
+        return None
+    parts = [unquote(part) for part in url.path.rstrip("/").removesuffix(".git").split("/") if part]
+    # A password with a slash ends up in the path, followed by its @.
+    odd_path = len(parts) < 2 or any(part in (".", "..") or "@" in part for part in parts)
+    if url.scheme not in ("http", "https", "ssh", "git") or not _HOST.fullmatch(host) or odd_path:
+        return None
+    if url.scheme in ("http", "https"):
+        server = f"{url.scheme}://{host}{f':{port}' if port else ''}"
+        return _by_web_path(server, parts) or _by_host(server, host, parts)
+    return _by_ssh_address(_SSH_HOSTS.get(host, host), port, parts)
+
+
+def _by_web_path(server: str, parts: Sequence[str]) -> _Repository | None:
+    """Azure DevOps and Bitbucket Data Center have paths of their own, whatever the host is called."""
+    host = urlsplit(server).hostname or ""
+    if _words(host) & {"github", "gitlab", "gitea", "forgejo", "codeberg"} or host == "bitbucket.org":
+        return None
+    match parts:
+        case [*_, "_git", _]:
+            return _Repository(_page(server, parts), _AZURE)
+        case [*context, "scm", project, name]:
+            return _data_center(server, context, project, name)
+        case [*_, "projects" | "users", _, "repos", _]:
+            return _Repository(_page(server, parts), _BITBUCKET_DATA_CENTER)
+        case [*page, "browse"] if page[-2:-1] == ["repos"]:
+            return _by_web_path(server, page)
+    return None
+
+
+def _by_ssh_address(host: str, port: int | None, parts: Sequence[str]) -> _Repository | None:
+    server = f"https://{host}"
+    on_premises = host != "bitbucket.org" and (port == _BITBUCKET_SSH_PORT or _words(host) & {"bitbucket", "stash"})
+    match parts:
+        case ["v3", organization, project, name] if host in ("ssh.dev.azure.com", "vs-ssh.visualstudio.com"):
+            return _Repository(_page("https://dev.azure.com", (organization, project, "_git", name)), _AZURE)
+        case [project, name] if on_premises:
+            return _data_center(server, (), project, name)
+        case [*_, "_git", _]:
+            return _Repository(_page(server, parts), _AZURE)
+    return _by_host(server, host, parts)
+
+
+def _by_host(server: str, host: str, parts: Sequence[str]) -> _Repository | None:
+    words, page = _words(host), _page(server, parts)
+    if "gitlab" in words:
+        return None if "-" in parts else _Repository(page, _GITLAB)
+    if len(parts) != 2:
+        return None
+    if host == "bitbucket.org":
+        return _Repository(page, _BITBUCKET_CLOUD)
+    return _Repository(page, _GITHUB) if words & {"github", "ghe", "gitea", "forgejo", "codeberg"} else None
+
+
+def _data_center(server: str, context: Sequence[str], project: str, name: str) -> _Repository:
+    owner = ("users", project[1:]) if project.startswith("~") else ("projects", project.upper())
+    return _Repository(_page(server, (*context, *owner, "repos", name)), _BITBUCKET_DATA_CENTER)
+
+
+def _words(host: str) -> frozenset[str]:
+    return frozenset(re.split(r"[.-]", host))
+
+
+def _page(server: str, parts: Sequence[str]) -> str:
+    return "/".join((server, *(quote(part, safe="") for part in parts)))

@@ -1,0 +1,66 @@
+"""What would still hold an emergency after its approval, in words: for the terminal, the request, and the page."""
+
+import shlex
+from collections.abc import Iterable, Iterator
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import RoleCount
+from lockflight.api.obstacles import BlockingFreeze
+from lockflight.policy.terms.verdicts import format_utc
+
+HEADING = "The approval alone does not start this emergency"
+
+
+def describe_closed_gates(change: ChangeRequest) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Each obstacle in ``status.obstacles``, with the ways past it. A freeze is an obstacle of its own."""
+    for gate in change.status.obstacles:
+        if not gate.freezes:
+            yield f"{gate.environment}: gate {gate.gate}: {gate.message}", ()
+        for freeze in gate.freezes:
+            yield f"{gate.environment}: {_freeze(change, freeze)}", (*_override(change, freeze), *_lift(change, freeze))
+
+
+def _freeze(change: ChangeRequest, freeze: BlockingFreeze) -> str:
+    scope = "" if freeze.namespace == change.metadata.namespace else "company-wide "
+    start = f"from {format_utc(freeze.start)} " if freeze.start else ""
+    end = format_utc(freeze.end) if freeze.end else "it is lifted"
+    return f"{scope}freeze {freeze.namespace}/{freeze.name} ({freeze.reason}) {start}until {end}"
+
+
+def _override(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]:
+    if not freeze.override:
+        yield "It cannot be overridden."
+        return
+    command, name = f"lockflight -n {change.metadata.namespace}", change.metadata.name
+    if freeze.override_requested:
+        yield f"The change asks to override it, which needs the approval of {_people(freeze.override)}."
+    else:
+        # Whoever edits the change cannot approve it, and the edit voids earlier approvals.
+        yield (
+            f"{_people(freeze.override)} can override it. Before anybody approves, the requester runs: "
+            f"{command} change override {name} --freeze {freeze.name} --reason {_reason(change)}"
+        )
+    for need in freeze.override:
+        yield f"To approve the override: {command} approve {name} --role {need.role}"
+
+
+def _lift(change: ChangeRequest, freeze: BlockingFreeze) -> Iterator[str]:
+    command = f"lockflight -n {freeze.namespace}"
+    if not freeze.liftable:
+        yield f"It is a critical date: to remove it, edit the ReleaseCalendar in {freeze.namespace}."
+        return
+    approved = f", with the approval of {_people(freeze.lift)}" if freeze.lift else ""
+    yield (
+        f"Whoever may edit freezes in {freeze.namespace} can lift it for everybody{approved}: "
+        f"{command} freeze lift {freeze.name} --reason {_reason(change)}"
+    )
+    for need in freeze.lift:
+        yield f"To approve lifting it: {command} rule approve lffw/{freeze.name} --role {need.role}"
+
+
+def _people(needs: Iterable[RoleCount]) -> str:
+    return " and ".join(f"{need.count} {need.role}" for need in needs)
+
+
+def _reason(change: ChangeRequest) -> str:
+    return shlex.quote(change.spec.incident.id if change.spec.incident else change.metadata.name)

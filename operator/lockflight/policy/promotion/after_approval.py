@@ -1,0 +1,78 @@
+"""Asks the gates which of them stay closed once an emergency is approved."""
+
+from collections.abc import Iterator
+from datetime import datetime
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.obstacles import BlockingFreeze, ClosedGate
+from lockflight.policy.approvals.required import merge_role_counts, required_rule_approvals
+from lockflight.policy.calendar.freezes import freeze_key
+from lockflight.policy.calendar.recurrence import Span
+from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.changes.override import (
+    freezes_for_promotion,
+    freezes_to_override,
+    override_approvals,
+    promotion_target,
+)
+from lockflight.policy.gates import evaluate_as_approved
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.verdicts import Verdict
+
+_NO_OBSTACLES: Final = frozenset(
+    {
+        (reasons.CHANGE_CONTROL, reasons.APPROVALS_MISSING),
+        (reasons.CHANGE_CONTROL, reasons.PLAN_CHANGED),
+        (reasons.CHANGE_CONTROL, reasons.PLAN_MISSING),
+        (reasons.ADMISSION, reasons.SELF_TEST_PENDING),
+    }
+)
+"""What the approval itself resolves, what gate Binding already reports, and what passes within seconds."""
+
+
+def closed_after_approval(s: Snapshot, now: datetime) -> tuple[ClosedGate, ...]:
+    """The gates that stay closed for the promotion once its emergency has the approvals of the environment."""
+    return tuple(
+        ClosedGate(
+            environment=s.promotion.spec.environment_ref.name,
+            gate=row.gate,
+            reason=row.verdict.reason,
+            message=row.verdict.message[:1024],
+            freezes=tuple(_blocking_freezes(s, row.verdict, now))[:16],
+        )
+        for row in evaluate_as_approved(s, now)
+        if not row.verdict.open and (row.gate, row.verdict.reason) not in _NO_OBSTACLES
+    )
+
+
+def _blocking_freezes(s: Snapshot, verdict: Verdict, now: datetime) -> Iterator[BlockingFreeze]:
+    target = promotion_target(s)
+    if target is None or not verdict.freezes:
+        return
+    status = freezes_for_promotion(s, target, now)
+    occurrences: list[tuple[FreezeWindow, Span | None]] = [
+        *((each.freeze, each.span) for each in (*status.active, *status.upcoming)),
+        *((each.freeze, None) for each in status.invalid),
+    ]
+    for key in verdict.freezes:
+        freeze, span = next(each for each in occurrences if freeze_key(each[0]) == key)
+        yield _blocking_freeze(s, freeze, span, now)
+
+
+def _blocking_freeze(s: Snapshot, freeze: FreezeWindow, span: Span | None, now: datetime) -> BlockingFreeze:
+    change, override = s.change, freeze.spec.override
+    # Lifting is an edit, so the environment's governance applies to it, too.
+    governance = required_rule_approvals(s.effective) if s.effective else ()
+    return BlockingFreeze(
+        namespace=freeze.metadata.namespace,
+        name=freeze.metadata.name,
+        reason=freeze.spec.reason[:256],
+        start=span.start if span is not None and span.start > now else None,
+        end=span.end if span is not None and span.end != FOREVER else None,
+        override=override_approvals(change, freeze) if change else (),
+        override_requested=change is not None and bool(freezes_to_override(change, (freeze,))),
+        liftable=freeze in s.freezes,
+        lift=merge_role_counts([override.approvals if override else (), governance]),
+    )

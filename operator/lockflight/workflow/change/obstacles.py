@@ -1,0 +1,74 @@
+"""Find out what would still hold an emergency after its approval, so that everybody learns about all of it at once."""
+
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Ref
+from lockflight.api.environment import Environment
+from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release
+from lockflight.policy.changes.emergency import is_emergency
+from lockflight.policy.changes.risk import used_environments
+from lockflight.policy.promotion.after_approval import closed_after_approval
+from lockflight.policy.terms.versions import version_order
+from lockflight.ports.errors import PortError
+from lockflight.workflow.change.authorized import hypothetical_promotion
+from lockflight.workflow.gather import gatherer
+from lockflight.workflow.gather.snapshot import candidate_changes
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.runtime.store import is_open
+
+RECHECK_INTERVAL: Final = timedelta(minutes=1)
+"""No event tells a change about drift, a lock of Helm, or the start of a freeze."""
+
+
+async def set_obstacles(deps: Deps, change: ChangeRequest) -> tuple[ChangeRequest, datetime | None]:
+    """The change with ``status.obstacles``, and when to check again. Only emergencies that have not begun have any."""
+    release = deps.store.get(Release, change.metadata.namespace, change.spec.release) if is_emergency(change) else None
+    ended = change.status.phase is not None and change.status.phase.ended
+    names = [name for name in change.spec.environments if name not in used_environments(change)]
+    if release is None or ended or not names:
+        return change.with_fields(status=change.status.with_fields(obstacles=())), None
+    obstacles = [gate for name in names for gate in await _closed_gates(deps, change, release, name)]
+    status = change.status.with_fields(obstacles=tuple(obstacles[:MAX_OBSTACLES]))
+    return change.with_fields(status=status), deps.clock.now() + RECHECK_INTERVAL
+
+
+async def _closed_gates(deps: Deps, change: ChangeRequest, release: Release, name: str) -> tuple[ClosedGate, ...]:
+    environment = deps.store.get(Environment, change.metadata.namespace, name)
+    if environment is None:
+        # The change reports that as a problem of its plan.
+        return ()
+    try:
+        s = (await gatherer.gather_cached(deps, _promotion(deps, change, release, environment))).snapshot
+    except PortError as error:
+        message = f"the gates cannot be evaluated: {error}"[:1024]
+        return (ClosedGate(environment=name, gate=reasons.BINDING, reason=reasons.CANNOT_EVALUATE, message=message),)
+    # The store does not have the new plan of the change yet.
+    clusters = tuple(replace(each, changes=(change,)) for each in s.other_clusters)
+    return closed_after_approval(replace(s, changes=(change,), other_clusters=clusters), deps.clock.now())
+
+
+def _promotion(deps: Deps, change: ChangeRequest, release: Release, environment: Environment) -> Promotion:
+    """The promotion that waits for the change; without one, the promotion that would carry it out."""
+    name, stack = environment.metadata.name, change.metadata.namespace
+    for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name):
+        waits = is_open(promotion) and promotion.status.execution is None
+        if (waits and promotion.spec.environment_ref.name == name) and any(
+            each.metadata.uid == change.metadata.uid for each in candidate_changes(deps, promotion)
+        ):
+            return promotion
+    promotion = hypothetical_promotion(change, Ref(name=release.metadata.name), name)
+    goes_back = any(
+        version_order(target.version) > version_order(release.spec.version)
+        for target in environment.status.targets
+        if target.application == release.spec.application
+    )
+    if goes_back and not change.spec.removes:
+        return promotion.with_fields(spec=promotion.spec.with_fields(action=Action.ROLLBACK))
+    return promotion
