@@ -9,7 +9,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.policy.audit.archive import latest_link
-from lockflight.policy.audit.chain import AuditEntry, Finding, Flaw, Head, identity
+from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON, AuditEntry, Finding, Flaw, Head, identity
 from lockflight.policy.records import change_entries, ended_at, promotion_entries
 from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
 
@@ -23,6 +23,8 @@ _LASTING: Final = {
 }
 """Facts that do not change after they were recorded. For all other actions, every fact has to stay the same."""
 
+_ATTRIBUTION: Final = frozenset({PERSON, REPRESENTED_PERSON})
+"""Facts that only records have: objects store the names."""
 _PLACE: Final = {"list", "index", "environment", "application"}
 """Facts of people's entries and findings that only repeat the record's key, or what never changes."""
 
@@ -229,7 +231,7 @@ def _entries(recorded: _RecordedState, obj: Promotion | ChangeRequest, due: Iter
             continue
         sealed = record.spec
         differing = [name for name in ("by", "groups") if getattr(sealed, name) != getattr(entry, name)]
-        names = _LASTING.get(entry.action) or sorted((sealed.facts.keys() | entry.facts.keys()) - _PLACE)
+        names = _LASTING.get(entry.action) or sorted((sealed.facts.keys() | entry.facts.keys()) - _PLACE - _ATTRIBUTION)
         differing += [name for name in names if sealed.facts.get(name) != entry.facts.get(name)]
         if differing:
             message = f"{obj.kind} {obj.metadata.name} differs from its record in {', '.join(differing)}"

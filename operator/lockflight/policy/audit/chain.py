@@ -5,7 +5,7 @@ import binascii
 import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any, Final
@@ -15,6 +15,12 @@ import rfc8785
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.kinds import Living
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.persons import Persons
+
+PERSON: Final = "person"
+"""The fact with the ID of the person behind ``by``. As a fact, it is covered by the hash in every released version."""
+REPRESENTED_PERSON: Final = "onBehalfOfPerson"
+"""The same for ``onBehalfOf``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,6 +120,13 @@ def hash_of(spec: AuditRecordSpec) -> str:
     """The hash of a record's content. Empty fields are left out, so that new fields do not change old hashes."""
     content = {key: value for key, value in spec.dump().items() if key != "hash" and value not in ("", [], {})}
     return canonical_digest(content, strict=True)
+
+
+def attributed(entry: AuditEntry, persons: Persons) -> AuditEntry:
+    """The entry with the IDs of the persons behind its names, as they are understood now."""
+    names = {PERSON: entry.by, REPRESENTED_PERSON: entry.facts.get("onBehalfOf")}
+    identities = {fact: persons.identify(name) for fact, name in names.items() if name}
+    return replace(entry, facts={**entry.facts, **{fact: who.id for fact, who in identities.items() if who.is_person}})
 
 
 def next_record(stack: str, head: Head, entry: AuditEntry, now: datetime) -> AuditRecordSpec:

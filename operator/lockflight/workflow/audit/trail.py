@@ -31,6 +31,7 @@ from lockflight.policy.audit.chain import (
     AuditEntry,
     Head,
     SealedRule,
+    attributed,
     genesis,
     head_of,
     identity,
@@ -47,6 +48,7 @@ from lockflight.policy.records import (
     promotion_entries,
     rule_entries,
 )
+from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.ports.audit import Archive, Span
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.kubernetes import Hub
@@ -124,9 +126,12 @@ class AuditTrail:
     kept in memory (about 100 bytes per record).
     """
 
-    def __init__(self, hub: Hub, clock: Clock, root: str, archive: Archive | None = None) -> None:
+    def __init__(
+        self, hub: Hub, clock: Clock, root: str, archive: Archive | None = None, persons: Persons = BUILT_IN
+    ) -> None:
         """``root`` is the operator's namespace."""
         self._archive = archive
+        self._persons = persons
         self._hub = hub
         self._clock = clock
         self._root = root
@@ -205,7 +210,7 @@ class AuditTrail:
 
     async def _write(self, stack: str, chain: _Chain, entry: AuditEntry) -> None:
         while entry.id not in chain.sealed:
-            spec = next_record(stack, chain.head, entry, self._clock.now())
+            spec = next_record(stack, chain.head, attributed(entry, self._persons), self._clock.now())
             if await self._hub.create(self._manifest(spec)) is not None:
                 chain.add(spec)
             else:
