@@ -21,7 +21,7 @@ from lockflight.policy.environments.stage import entry_requirements, exit_requir
 from lockflight.policy.forecast.outlook import Outlook
 from lockflight.policy.promotion.decision import sign_offs
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
+from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import NamedVerdict
 from lockflight.policy.upstream import find_passage
 
@@ -134,7 +134,7 @@ def _of_outputs(s: Snapshot, release: Release, name: str, latest: Promotion | No
     if row is not None and row.signed:
         states["sign-offs"] = _PASSED, ""
     elif latest is not None and s.effective is not None:
-        decisions = sign_offs(latest, s.effective, release, ASSUMED_RIGHTS)
+        decisions = sign_offs(latest, s.effective, release, AssumedRights(persons=s.rights.persons))
         states["sign-offs"] = (_PASSED if decisions.complete else _MISSING), decisions.message
     return states
 

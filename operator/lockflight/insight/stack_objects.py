@@ -29,6 +29,7 @@ from lockflight.policy.forecast.outlook import (
     outlook,
 )
 from lockflight.policy.snapshot import ApplicationReleases, EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.persons import persons_of
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.workflow.gather import live_objects, related_applications
@@ -85,8 +86,9 @@ class StackObjects:
         self, stack: str, root: str, objects: Iterable[AnyObject], now: datetime, reader: Reader | None = None
     ) -> None:
         """``objects`` are from the stack and from the operator's namespace ``root``."""
-        self.stack, self.store, self.options = stack, Store(), Options(root_namespace=root)
         self._objects, self._now, self._reader = tuple(objects), now, reader or Reader()
+        persons = persons_of(obj for obj in self._objects if isinstance(obj, Environment))
+        self.stack, self.store, self.options = stack, Store(), Options(root_namespace=root, persons=persons)
         for obj in self._objects:
             self.store.put(obj)
         namespace = self._reader.namespace(stack)
@@ -127,7 +129,7 @@ class StackObjects:
         )
         s = build_snapshot(self, replace(cached_objects(self, promotion), release=release))
         s = replace(s, releases_by_name=ApplicationReleases({**s.releases_by_name, name: release}))
-        s = replace(s, rights=self._reader.rights(questions(s)))
+        s = replace(s, rights=replace(self._reader.rights(questions(s)), persons=s.rights.persons))
         if s.environment is None:
             return Outlook(s)
         begun = bool(promotion.status.waves) and promotion.status.execution is not None

@@ -9,22 +9,25 @@ from lockflight.api import reasons
 from lockflight.api.common import RoleCount, Tier, format_duration, parse_duration
 from lockflight.api.environment import Environment, EnvironmentSpec, Require
 from lockflight.api.evidence import EvidenceWord
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion, SignOff
 from lockflight.api.release import Passage, Release
 from lockflight.policy.approvals.decisions import sign_offs
 from lockflight.policy.approvals.evidence import evidence_failed_by, required_evidence
-from lockflight.policy.approvals.required import same_person
+from lockflight.policy.approvals.required import is_among, is_certainly
 from lockflight.policy.changes.hotfix import shorter_path
 from lockflight.policy.environments.related_applications import merge_neighbors
 from lockflight.policy.environments.targets import RunningPeriod, execution_order, running_periods
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
+from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 
 _REVOKED_RESULTS: Final = ("Failed", "Withdrawn")
 
 
-def withdrawn_sign_off(promotion: Promotion, release: Release, needs: Sequence[RoleCount] | None) -> str | None:
+def withdrawn_sign_off(
+    promotion: Promotion, release: Release, needs: Sequence[RoleCount] | None, persons: Persons = BUILT_IN
+) -> str | None:
     """Who withdrew their sign-off of a successful promotion, if too few are left; None if it is still signed off.
 
     ``needs`` are the sign-offs that the environment requires now; if None (unknown), every withdrawal counts. Losing a
@@ -32,14 +35,11 @@ def withdrawn_sign_off(promotion: Promotion, release: Release, needs: Sequence[R
     """
     entries = promotion.status.sign_offs
     plan = promotion.status.plan.digest if promotion.status.plan else None
-    latest = {(same_person(e.by or ""), e.role): e for e in entries}
-    approved = {
-        (same_person(e.by or ""), e.role) for e in entries if e.decision == "Approved" and e.plan_digest == plan
-    }
-    withdrawn = [latest[key].by or "?" for key in sorted(approved) if latest[key].decision != "Approved"]
+    withdrawn = sorted(entry.by or "?" for entry in _withdrawals(entries, plan, persons))
     # Entries only need to match the deployed plan: a late abort changes the generation.
     applied = [entry.with_fields(generation=promotion.metadata.generation) for entry in entries]
-    count = replace(sign_offs(promotion, None, release), entries=applied, needs=needs or ()).count(ASSUMED_RIGHTS)
+    ballot = replace(sign_offs(promotion, None, release), entries=applied, needs=needs or ())
+    count = ballot.count(AssumedRights(persons=persons))
     if count.rejected_by:
         return f"{count.rejected_by} rejected it later"
     if not withdrawn or count.complete or needs == ():
@@ -48,7 +48,20 @@ def withdrawn_sign_off(promotion: Promotion, release: Release, needs: Sequence[R
     return f"{names} withdrew{f', needs {count.missing}' if needs else ''}"
 
 
-def revoked_evidence(release: Release, spec: EnvironmentSpec) -> str | None:
+def _withdrawals(entries: Sequence[SignOff], plan: str | None, persons: Persons) -> Iterator[SignOff]:
+    """The entries that take back their person's sign-off of the plan, unless that person signed off again."""
+    for index, entry in enumerate(entries):
+        name = entry.by or ""
+        given = [(n, e) for n, e in enumerate(entries) if e.role == entry.role and e.decision == "Approved"]
+        if (
+            entry.decision != "Approved"
+            and is_among(name, (e.by or "" for n, e in given if n < index and e.plan_digest == plan), persons)
+            and not any(is_certainly(name, e.by or "", persons) for n, e in given if n > index)
+        ):
+            yield entry
+
+
+def revoked_evidence(release: Release, spec: EnvironmentSpec, persons: Persons = BUILT_IN) -> str | None:
     """Why evidence that the environment requires no longer holds; None if none was withdrawn or failed.
 
     Authors' rights and missing evidence are not checked here: gate Evidence does that.
@@ -57,10 +70,13 @@ def revoked_evidence(release: Release, spec: EnvironmentSpec) -> str | None:
         failed = evidence_failed_by(release, kind)
         if failed:
             return f"evidence {kind} failed, reported by {failed}"
-        latest = {entry.by or "": entry for entry in _evidence_entries(release, kind)}
+        latest: dict[str, EvidenceWord] = {}
+        for entry in _evidence_entries(release, kind):
+            author = entry.by or ""
+            latest = {name: old for name, old in latest.items() if not persons.same(name, author)} | {author: entry}
         withdrawn = [author for author, entry in latest.items() if entry.result == "Withdrawn"]
-        is_claimed = (
-            any(c.type == kind for c in release.spec.evidence) and (release.metadata.creator or "") not in latest
+        is_claimed = any(c.type == kind for c in release.spec.evidence) and not is_among(
+            release.metadata.creator or "", latest, persons
         )
         if withdrawn and not is_claimed and len(withdrawn) == len(latest):
             return f"{withdrawn[-1]} withdrew evidence {kind}"
@@ -80,6 +96,7 @@ def withdrawn_results(
     effective_environments: Mapping[str, EffectiveEnvironment],
     rows: Mapping[str, Passage],
     exempt: Collection[str] = (),
+    persons: Persons = BUILT_IN,
 ) -> Iterator[tuple[str, str]]:
     """Withdrawn sign-offs and evidence in the ``start`` environments and all upstream of them: name and message.
 
@@ -95,7 +112,7 @@ def withdrawn_results(
         row, environment = rows.get(name), effective_environments.get(name)
         if row is not None and row.withdrawn and name not in exempt:
             yield name, f"the sign-off of {release.metadata.name} in {name} was withdrawn: {row.withdrawn}"
-        reason = revoked_evidence(release, environment.spec) if row is not None and environment is not None else None
+        reason = revoked_evidence(release, environment.spec, persons) if row and environment else None
         if reason is not None:
             yield name, f"{release.metadata.name} no longer meets the entry rules of {name}: {reason}"
         remaining += environment.promotes_from if environment is not None else ()
@@ -240,7 +257,9 @@ def check_environment(inputs: GateInput, upstream: str) -> Verdict:
             reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; promote it to {upstream} again, or another version"
         )
     rows = {name: passage for name in s.upstream if (passage := find_passage(s, name)) is not None}
-    withdrawn = next(withdrawn_results(inputs.release, [upstream], s.upstream, rows, s.sign_offs_owed), None)
+    withdrawn = next(
+        withdrawn_results(inputs.release, [upstream], s.upstream, rows, s.sign_offs_owed, s.rights.persons), None
+    )
     if withdrawn is not None:
         name, message = withdrawn
         return waiting(reasons.UPSTREAM_RESULT_WITHDRAWN, f"{message}; promote it to {name} again, or another version")
@@ -262,7 +281,7 @@ def _sign_off_withdrawn_since(
             and promotion.spec.action is Action.DEPLOY
             and status.finished_at == row.signed_off_at
         ):
-            return withdrawn_sign_off(promotion, inputs.release, needs)
+            return withdrawn_sign_off(promotion, inputs.release, needs, inputs.snapshot.rights.persons)
     return None
 
 
@@ -276,6 +295,7 @@ def updated_passages(
     environments: Mapping[str, Environment],
     now: datetime,
     needs: Mapping[str, Sequence[RoleCount]] | None = None,
+    persons: Persons = BUILT_IN,
 ) -> tuple[Passage, ...]:
     """The release's proofs, updated from ``promotions``, which ``ApplicationHistory`` selects for it.
 
@@ -297,7 +317,7 @@ def updated_passages(
             (p for p in into_environment if _deployed_release(p, release, digest)), key=execution_order
         ):
             row = _with_deployment(row, promotion, environment.metadata.uid if environment else "")
-            row = _with_withdrawal(row, promotion, release, (needs or {}).get(name))
+            row = _with_withdrawal(row, promotion, release, (needs or {}).get(name), persons)
         if row is not None:
             result[name] = _with_soak(row, running_periods(row, release, into_environment))
     return tuple(row for _, row in sorted(result.items()))
@@ -362,14 +382,14 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
 
 
 def _with_withdrawal(
-    row: Passage | None, promotion: Promotion, release: Release, needs: Sequence[RoleCount] | None
+    row: Passage | None, promotion: Promotion, release: Release, needs: Sequence[RoleCount] | None, persons: Persons
 ) -> Passage | None:
     """The proof with any withdrawal of the sign-offs given in ``promotion``."""
     status = promotion.status
     gave = status.phase is Phase.SUCCEEDED and promotion.spec.action is Action.DEPLOY
     if row is None or not gave or row.signed_off_at is None or row.signed_off_at != status.finished_at:
         return row
-    message = withdrawn_sign_off(promotion, release, needs)
+    message = withdrawn_sign_off(promotion, release, needs, persons)
     return row.with_fields(withdrawn=message[:1024] if message else None)
 
 

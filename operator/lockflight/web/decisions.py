@@ -44,12 +44,12 @@ async def panel(visit: Visit, namespace: str, requests: Iterable[DecisionRequest
     names = tuple(dict.fromkeys(row.role for row in open_requests))
     if not open_requests:
         return Panel((), "no decision is missing")
-    verb = open_requests[0].verb
-    free = [row.role for row in open_requests if row.excludes(visit.person.name) is None]
+    verb, name, persons = open_requests[0].verb, visit.person.name, visit.persons
+    free = [row.role for row in open_requests if row.excludes(name, persons) is None]
     roles = tuple(await visit.person.roles(verb, namespace, free))
     if roles:
         return Panel(roles, asked=names)
-    reason = next((objection for row in open_requests if (objection := row.excludes(visit.person.name))), None)
+    reason = next((objection for row in open_requests if (objection := row.excludes(name, persons))), None)
     if reason is None and await visit.person.has_wildcard(verb, namespace):
         reason = "you are an administrator, and wildcards grant no role"
     return Panel((), reason or f"you do not have the role {' or '.join(names)}", names)

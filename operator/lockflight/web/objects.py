@@ -23,6 +23,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.schema import TOO_DEEP
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.views.board import Stack, stacks
+from lockflight.policy.terms.persons import Persons, persons_of
 
 log = structlog.get_logger()
 
@@ -102,6 +103,12 @@ class Objects:
     def get(self, model: type[T], namespace: str, name: str) -> T | None:
         """One object."""
         return self._kinds[model.__name__].get(namespace, {}).get(name)  # type: ignore[return-value]
+
+    @property
+    def persons(self) -> Persons:
+        """Who is behind which name, by the settings in the status of the environments."""
+        by_namespace = self._kinds[Environment.__name__].values()
+        return persons_of(e for by_name in by_namespace for e in by_name.values() if isinstance(e, Environment))
 
     def namespaces(self) -> list[str]:
         """The namespaces that have an Environment."""

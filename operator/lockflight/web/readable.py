@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import cached_property
 
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
@@ -12,6 +13,7 @@ from lockflight.insight.views.board import Stack, stacks
 from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.persons import Persons
 from lockflight.web.objects import WATCHED, Objects, T
 from lockflight.web.person import Rights
 
@@ -33,6 +35,11 @@ class ReadableObjects:
         return cls(
             store, root, {kind: frozenset(names) for kind, names in zip(kinds, readable_namespaces, strict=True)}
         )
+
+    @cached_property
+    def persons(self) -> Persons:
+        """Who is behind which name."""
+        return self._store.persons
 
     def may_list(self, model: type[T], namespace: str) -> bool:
         """Whether the person may list this kind there."""

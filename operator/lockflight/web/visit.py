@@ -18,6 +18,7 @@ from markupsafe import Markup
 from lockflight.api.common import GROUP
 from lockflight.api.kinds import BY_NAME
 from lockflight.insight.views import wording
+from lockflight.policy.terms.persons import Persons
 from lockflight.ports.errors import RefusedError
 from lockflight.web.calendar_links import CalendarLinks
 from lockflight.web.objects import Objects
@@ -87,6 +88,11 @@ class Visit:
     def now(self) -> datetime:
         """The time of the request."""
         return self.site.now()
+
+    @property
+    def persons(self) -> Persons:
+        """Who is behind which name, by the settings that the operator has published."""
+        return self.site.objects.persons
 
     @property
     def chosen_zone(self) -> str | None:

@@ -55,14 +55,15 @@ def _to_sign_off(objects: ReadableObjects, promotion: Promotion) -> Iterator[Tas
     if effective is None:
         return
     summary = overview(promotion, release)
-    for request in asked_to_sign_off(promotion, effective, release):
+    for request in asked_to_sign_off(promotion, effective, release, objects.persons):
         title = f"{summary.application} {summary.version} in {summary.environment}"
         yield Task(request, meta.namespace, meta.name, title, promotion.status.verified_at)
 
 
 async def for_person(visit: Visit, objects: ReadableObjects, namespaces: Iterable[str]) -> list[Task]:
     """The decisions that the person can make now, the most urgent first. Raises PortError."""
-    open_ = [t for t in tasks(objects, namespaces) if not t.asked.excludes(visit.person.name)]
+    persons = objects.persons
+    open_ = [t for t in tasks(objects, namespaces) if not t.asked.excludes(visit.person.name, persons)]
     own_roles = {
         (namespace, verb): await visit.person.roles(
             verb, namespace, (t.asked.role for t in open_ if (t.namespace, t.asked.verb) == (namespace, verb))

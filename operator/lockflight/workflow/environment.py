@@ -82,7 +82,10 @@ def upstream_withdrawn_condition(
         }
         effective_environments = {name: effective_environment(deps, other) for name, other in stack.items()}
         messages += [
-            text for _, text in withdrawn_results(release, effective.promotes_from, effective_environments, proofs)
+            text
+            for _, text in withdrawn_results(
+                release, effective.promotes_from, effective_environments, proofs, (), deps.options.persons
+            )
         ]
     if not messages and find(environment.status.conditions, reasons.UPSTREAM_WITHDRAWN) is None:
         return None

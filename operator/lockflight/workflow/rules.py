@@ -25,7 +25,7 @@ from lockflight.api.releasecalendar import (
 )
 from lockflight.api.standardchange import MOST_USES, StandardChange
 from lockflight.policy.approvals.decisions import how_to_approve, pattern_approvals
-from lockflight.policy.approvals.required import same_person
+from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.calendar import trains
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import (
@@ -420,7 +420,7 @@ async def reconcile_delegation(deps: Deps, delegation: Delegation) -> datetime |
     now, generation, spec = deps.clock.now(), delegation.metadata.generation, delegation.spec
     creator = delegation.metadata.creator
     phase = _delegation_phase(delegation, now)
-    if same_person(creator or "") != same_person(spec.from_):
+    if not is_certainly(creator or "", spec.from_, deps.options.persons):
         ready, reason = False, reasons.CREATOR_UNKNOWN
         message = f"spec.from is {spec.from_}, but it was created by {creator or 'an unknown user'}: it has no effect"
     else:

@@ -3,7 +3,7 @@
 People append entries to a list in an object's status. Admission policies stamp the author and check the author's rights
 at that moment. Both can change later, so every entry is checked again each time it is counted. An approval counts while
 
-1. it is that person's latest entry in that role,
+1. it is that person's latest entry in that role, under any of their names,
 2. it was written by that person, or by a deputy or relay account that may write for them,
 3. the person is not barred from deciding, for example as an author of the release (see ``required``),
 4. it refers to the current generation and plan,
@@ -13,12 +13,15 @@ at that moment. Both can change later, so every entry is checked again each time
 Enough different people must then fill every required role (see ``has_quorum``). One rejection of the current version is
 enough to reject it, whoever wrote it: rejecting requires no role.
 
+Where it is not certain whether two names belong to one person, the answer that lets less through applies.
+
 The lists themselves, and what each binds its entries to, are in ``decisions``.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from itertools import combinations
 from typing import Generic, TypeVar
 
 from lockflight.api.change_records import Review
@@ -26,8 +29,9 @@ from lockflight.api.changerequest import Approval
 from lockflight.api.common import Decision, RoleCount
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Attestation
-from lockflight.policy.approvals.required import Count, has_quorum, is_person, same_person
+from lockflight.policy.approvals.required import Count, has_quorum, is_certainly, is_person, same_person, why_barred
 from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.terms.persons import BUILT_IN, Kind, Persons
 from lockflight.policy.terms.rights import APPROVAL_ROLES, APPROVE, DEPUTIZE, RELAY, NamedRight, Question, Rights
 
 Entry = Decision | Review | Attestation
@@ -94,14 +98,15 @@ class Ballot(Generic[E]):
     """When all entries expire; replaces ``valid_for``."""
     people_only: bool = True
 
-    def questions(self) -> Iterator[Question]:
+    def questions(self, persons: Persons = BUILT_IN) -> Iterator[Question]:
         """The access reviews needed before counting, without those for entries that cannot count anyway."""
         for entry in self.entries:
-            user = is_person(_decider(entry)) if self.people_only else entry.by
+            # Settings can attribute any other name to a person.
+            user = _decider(entry) and (not self.people_only or not _is_program(_decider(entry), persons))
             if not user or not _approves(entry) or entry.generation != self.generation:
                 continue
-            yield from self.authority.questions(entry.by or "", entry.groups, entry.role, self._verb(entry))
-            for delegation in self._delegations(entry):
+            yield from self.authority.questions(entry.by or "", entry.groups, entry.role, self._verb(entry, persons))
+            for delegation in self._delegations(entry, persons):
                 yield from self.authority.questions(*_principal(delegation), entry.role, self.authority.verb)
 
     def count(self, rights: Rights, now: datetime = FOREVER) -> Count:
@@ -117,14 +122,14 @@ class Ballot(Generic[E]):
                 for n, end in enumerate(ends[:length])
                 if end is not None and end <= when and _approves(self.entries[n])
             }
-            return self._tally(self.entries[:length], {**expired, **objections})
+            return self._tally(self.entries[:length], {**expired, **objections}, rights.persons)
 
         count = at(now)
         if count.complete:
             change_times = sorted({end for end in ends if end is not None})
             return replace(count, until=next((end for end in change_times if not at(end).complete), None))
         # If the approvals were never all valid at the same time, there were too few, and nothing expired.
-        was_complete = self._tally(self.entries, objections).complete
+        was_complete = self._tally(self.entries, objections, rights.persons).complete
         return replace(count, expired=was_complete and any(at(start, n).complete for n, start in enumerate(starts, 1)))
 
     def evaluate_entries(self, rights: Rights) -> tuple[tuple[E, ...], tuple[str, ...]]:
@@ -133,21 +138,15 @@ class Ballot(Generic[E]):
         counted = tuple(entry for index, entry in enumerate(self.entries) if index not in objections)
         return counted, tuple(f"{_author(self.entries[index])} {reason}" for index, reason in objections.items())
 
-    def _tally(self, entries: Sequence[E], objections: Mapping[int, str]) -> Count:
-        latest: dict[tuple[str, str, int | None], int] = {}
-        for index, entry in enumerate(entries):
-            # An entry written for another person without permission does not replace that person's own decision.
-            uncounted_index = index if index in objections and _on_behalf_of(entry) else None
-            latest[same_person(_decider(entry)), entry.role, uncounted_index] = index
-        approvals = [index for index in latest.values() if _approves(entries[index])]
+    def _tally(self, entries: Sequence[E], objections: Mapping[int, str], persons: Persons) -> Count:
+        approvals = _standing_approvals(entries, objections, persons)
+        objections = {**objections, **_counted_before(entries, [i for i in approvals if i not in objections], persons)}
         counted = [entries[index] for index in approvals if index not in objections]
         by_role: dict[str, list[str]] = {}
         for entry in counted:
             by_role.setdefault(entry.role, []).append(_decider(entry))
-        deputies = _group_by_deputy(counted)
-        distinct = {
-            role: [deputies.get(p, p) for p in sorted(map(same_person, people))] for role, people in by_role.items()
-        }
+        voter = _voters(counted, persons)
+        distinct = {role: [voter[name] for name in sorted(people)] for role, people in by_role.items()}
         rejected = next((_author(e) for e in entries if _rejects(e) and self._bound(e)), "")
         return Count(
             needs=tuple(self.needs),
@@ -169,22 +168,26 @@ class Ballot(Generic[E]):
         return {index: reason for index, reason in objections if reason is not None}
 
     def _objection(self, index: int, entry: E, rights: Rights) -> str | None:
+        verb = self._verb(entry, rights.persons)
         return (
-            self._entry_objection(index, entry)
-            or self.authority.objection(entry.by or "", entry.groups, entry.role, self._verb(entry), rights)
+            self._entry_objection(index, entry, rights.persons)
+            or self.authority.objection(entry.by or "", entry.groups, entry.role, verb, rights)
             or self._delegation_objection(index, entry, rights)
         )
 
-    def _entry_objection(self, index: int, entry: E) -> str | None:
+    def _entry_objection(self, index: int, entry: E, persons: Persons) -> str | None:
         """Why an entry does not count, regardless of its author's rights."""
         author, person = entry.by or "", _decider(entry)
         if not author:
             return "has no stamped identity"
-        if self.people_only and not is_person(person):
+        if self.people_only and _is_program(person, persons):
             return f"is not a human user: {person}"
-        for user in (same_person(person), same_person(author)):
-            if user in self.barred:
-                return f"is {self.barred[user]}"
+        for user in (person, author):
+            cause = persons.identify(user).cause
+            if self.people_only and cause is not None and cause.kind is Kind.UNATTRIBUTED:
+                return f"{cause.text}: {cause.fix}"
+            if reason := why_barred(user, self.barred, persons):
+                return f"is {reason}"
         if not self._bound(entry):
             return f"refers to {self._decided_on(entry)}"
         return self.void.get(index)
@@ -205,13 +208,13 @@ class Ballot(Generic[E]):
             return self.closes
         return min(first_seen, FOREVER - self.valid_for) + self.valid_for
 
-    def _verb(self, entry: E) -> str:
+    def _verb(self, entry: E, persons: Persons) -> str:
         """The verb of the required right. Deputies and relay accounts, who write on behalf of somebody else, need a
         different one.
         """
         if _on_behalf_of(entry) is None:
             return self.authority.verb
-        return DEPUTIZE if is_person(entry.by or "") else RELAY
+        return RELAY if _is_program(entry.by or "", persons) else DEPUTIZE
 
     def _delegation_objection(self, index: int, entry: E, rights: Rights) -> str | None:
         """Why the author may not write the entry on behalf of somebody else; None if it is allowed or not on behalf
@@ -220,10 +223,10 @@ class Ballot(Generic[E]):
         name, author, seen_at = _on_behalf_of(entry), entry.by or "", self.first_seen.get(index)
         if name is None:
             return None
-        if not is_person(author):
+        if _is_program(author, rights.persons):
             return None if author in self.authority.relays else "is not among the relay accounts (changeControl.relays)"
         objection = "has no delegation for this role and time"
-        for delegation in self._delegations(entry):
+        for delegation in self._delegations(entry, rights.persons):
             if seen_at is None or not _in_force(delegation, seen_at):
                 continue
             # A deputy decides while whoever delegated still could.
@@ -233,16 +236,16 @@ class Ballot(Generic[E]):
             objection = f"decides for somebody who {lacking}"
         return objection
 
-    def _delegations(self, entry: E) -> Iterator[Delegation]:
+    def _delegations(self, entry: E, persons: Persons) -> Iterator[Delegation]:
         """Delegations from the person named in the entry to its author, in force or not."""
         name, author = _on_behalf_of(entry), entry.by or ""
-        if name is None or not is_person(author):
+        if name is None or not is_person(author, persons):
             return
         for delegation in self.authority.delegations:
             spec, people = delegation.spec, (delegation.metadata.creator or "", delegation.spec.from_)
             # The creator is stamped by the API server; spec.from is only a claim.
-            is_own = all(same_person(person) == same_person(name) for person in people)
-            if is_own and same_person(spec.to) == same_person(author) and entry.role in spec.roles:
+            is_own = all(is_certainly(person, name, persons) for person in people)
+            if is_own and is_certainly(spec.to, author, persons) and entry.role in spec.roles:
                 yield delegation
 
 
@@ -284,8 +287,42 @@ def _author(entry: Entry) -> str:
     return f"{author} for {name}" if name else author
 
 
-def _group_by_deputy(entries: Sequence[Entry]) -> Mapping[str, str]:
-    """Map each person to the one who represents their group: a deputy and everyone the deputy decided for.
+def _is_program(name: str, persons: Persons) -> bool:
+    return persons.identify(name).kind is Kind.PROGRAM
+
+
+def _standing_approvals(entries: Sequence[Entry], objections: Collection[int], persons: Persons) -> list[int]:
+    """The indexes of the approvals that no later entry of the same person in the same role replaces."""
+
+    def replaces(later: int, earlier: int) -> bool:
+        new, old = entries[later], entries[earlier]
+        if not _approves(new):
+            return persons.same(_decider(new), _decider(old))
+        if later in objections:
+            # What somebody may not write, for another person or under another name, leaves the decision as it is.
+            return not _on_behalf_of(new) and same_person(_decider(new)) == same_person(_decider(old))
+        return is_certainly(_decider(new), _decider(old), persons)
+
+    return [
+        index
+        for index, entry in enumerate(entries)
+        if _approves(entry)
+        and not any(entries[n].role == entry.role and replaces(n, index) for n in range(index + 1, len(entries)))
+    ]
+
+
+def _counted_before(entries: Sequence[Entry], valid: Sequence[int], persons: Persons) -> dict[int, str]:
+    """Objections to the valid approvals whose person may have approved in that role under another name."""
+    repeated: dict[int, str] = {}
+    for first, second in combinations(valid, 2):
+        name, is_same_role = _decider(entries[first]), entries[first].role == entries[second].role
+        if is_same_role and first not in repeated and persons.same(name, _decider(entries[second])):
+            repeated[second] = f"may be the same person as {name}, and one person counts once: ask somebody else"
+    return repeated
+
+
+def _voters(entries: Sequence[Entry], persons: Persons) -> Mapping[str, str]:
+    """Map each name to the one that represents its group: a person's names, a deputy, and whom the deputy decided for.
 
     The group counts as one person, so a deputy cannot add a second vote of their own or vote for two absent people.
     """
@@ -297,7 +334,10 @@ def _group_by_deputy(entries: Sequence[Entry]) -> Mapping[str, str]:
         return person
 
     for entry in entries:
-        author, name = entry.by or "", _on_behalf_of(entry)
-        if name is not None and is_person(author):
-            leader[find(same_person(author))] = find(same_person(name))
+        author, person = entry.by or "", find(_decider(entry))
+        if not _is_program(author, persons):
+            leader[find(author)] = person
+    for name, other in combinations(tuple(leader), 2):
+        if persons.same(name, other):
+            leader[find(name)] = find(other)
     return {person: find(person) for person in tuple(leader)}

@@ -206,7 +206,7 @@ def questions(s: Snapshot) -> Iterator[Question]:
     promotion, release, effective = s.promotion, s.release, s.effective
     changes = {change.metadata.uid: change for change in (s.change, *s.hotfix_changes) if change is not None}
     for change in changes.values():
-        yield from change_approvals_for_target(s, change, (), None).questions()
+        yield from change_approvals_for_target(s, change, (), None).questions(s.rights.persons)
     if release is not None and promotion.status.phase is Phase.AWAITING_SIGN_OFF:
         yield from sign_offs(promotion, effective, release).questions()
     for rule in rules_needing_approval(s):

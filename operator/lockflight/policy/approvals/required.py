@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parseaddr
 from functools import lru_cache
-from unicodedata import normalize
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Meta, RoleCount, Tier
@@ -15,6 +14,7 @@ from lockflight.api.governance import Governance
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.persons import BUILT_IN, Persons, fold
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,17 +165,35 @@ def _approvals(rule: Governance | None) -> tuple[RoleCount, ...]:
     return rule.approvals if rule else ()
 
 
-_NOT_PEOPLE = ("system:", "lockflight:")
+# Who may not decide. The functions below collect names; ``why_barred`` compares the persons behind them.
 
 
-def is_person(user: str) -> bool:
-    """Whether the user is human: not a service account, node, controller, or one of the operator's virtual users."""
-    return bool(user.strip()) and not user.startswith(_NOT_PEOPLE)
+def is_person(user: str, persons: Persons = BUILT_IN) -> bool:
+    """Whether the name belongs to one person: it is not that of a program, shared, or chosen by its holder."""
+    return persons.identify(user).is_person
 
 
 def same_person(user: str) -> str:
-    """The user name normalized for comparison, so that case and Unicode composition do not matter."""
-    return normalize("NFKC", normalize("NFKC", user).casefold()).strip()
+    """The name as a key, without differences in case and Unicode composition. ``Persons.same`` compares two names."""
+    return fold(user)
+
+
+def is_among(user: str, names: Iterable[str], persons: Persons) -> bool:
+    """Whether the person behind ``user`` may hold one of the names."""
+    return any(persons.same(user, name) for name in names)
+
+
+def is_certainly(user: str, other: str, persons: Persons) -> bool:
+    """Whether both names belong to one person beyond doubt, so that one may act for the other."""
+    first, second = persons.identify(user), persons.identify(other)
+    return same_person(user) == same_person(other) or (first.is_person and second.is_person and first.id == second.id)
+
+
+def why_barred(user: str, barred: Mapping[str, str], persons: Persons) -> str | None:
+    """What bars the person behind ``user``, such as ``the requester``, and under which name; None if nothing does."""
+    if (key := same_person(user)) in barred:
+        return barred[key]
+    return next((f"{reason} (as {name})" for name, reason in barred.items() if persons.same(user, name)), None)
 
 
 def authors_of(release: Release | None) -> Mapping[str, str]:
@@ -192,8 +210,8 @@ def authors_of(release: Release | None) -> Mapping[str, str]:
 
 @lru_cache(maxsize=4096)
 def _user_names(author: str) -> tuple[str, ...]:
-    """What the API server may call an author: Git writes 'Jo <jo@example>', and a user name is only one of the two."""
-    return tuple(same_person(alias) for alias in (author, *parseaddr(author)) if alias)
+    """The names of a Git author: as written, such as ``Jo <jo@example>``, and the address."""
+    return tuple(same_person(name) for name in (author, parseaddr(author)[1]) if name)
 
 
 def editors_of(meta: Meta, noun: str) -> Mapping[str, str]:
@@ -221,11 +239,11 @@ def barred_from_reviewing(change: ChangeRequest, release: Release | None) -> Map
     return barred | {same_person(f.changed_by): "who changed it" for f in change.status.findings if f.changed_by}
 
 
-def lacks_submission(change: ChangeRequest) -> bool:
-    """Whether automation, such as GitOps, created the change and no person has submitted this generation yet."""
+def lacks_submission(change: ChangeRequest, persons: Persons = BUILT_IN) -> bool:
+    """Whether the change may come from automation, such as GitOps, and no person has submitted this generation yet."""
     creator, generation = change.metadata.creator, change.metadata.generation
     return (
         creator is not None
-        and not is_person(creator)
-        and not any(e.generation == generation and is_person(e.by or "") for e in change.status.submissions)
+        and persons.identify(creator).needs_submitter
+        and not any(e.generation == generation and is_person(e.by or "", persons) for e in change.status.submissions)
     )

@@ -101,6 +101,7 @@ def change_status(
         now,
         pattern,
         check_emergency(change, effective_environments, now),
+        persons=rights.persons,
         production=any(
             effective_environments[name].spec.tier is Tier.PRODUCTION
             for name in change.spec.environments

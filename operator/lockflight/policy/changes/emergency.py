@@ -16,7 +16,7 @@ from lockflight.policy.access.grants import Grant, rbac_subject
 from lockflight.policy.access.rbac import RbacSubject
 from lockflight.policy.approvals.ballot import Ballot
 from lockflight.policy.approvals.decisions import reviews
-from lockflight.policy.approvals.required import Count, same_person
+from lockflight.policy.approvals.required import Count, is_among, same_person
 from lockflight.policy.environments.settings import (
     DEFAULT_REVIEW_WITHIN,
     EmergencyTerms,
@@ -24,7 +24,8 @@ from lockflight.policy.environments.settings import (
     merge_emergency_terms,
 )
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Rights
+from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.rights import AssumedRights, Rights
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, format_utc, passed, waiting
 
 
@@ -89,13 +90,15 @@ def check_emergency(
     return passed()
 
 
-def active_grants(changes: Iterable[ChangeRequest], environment: str, now: datetime) -> tuple[Grant, ...]:
+def active_grants(
+    changes: Iterable[ChangeRequest], environment: str, now: datetime, persons: Persons = BUILT_IN
+) -> tuple[Grant, ...]:
     """Return the access that the changes grant at ``now``."""
     return tuple(
         Grant(AccessLevel(entry.level), subjects, change.metadata.name, until)
         for change in changes
         for entry, start, until in _periods(change, environment)
-        if start <= now < until and (subjects := _subjects(change, entry))
+        if start <= now < until and (subjects := _subjects(change, entry, persons))
     )
 
 
@@ -133,7 +136,7 @@ def _periods(change: ChangeRequest, environment: str) -> Iterator[tuple[Temporar
             yield entry, begin, min(until, spec.schedule.end) if spec.schedule else until
 
 
-def refused_subjects(change: ChangeRequest) -> Mapping[RbacSubject, str]:
+def refused_subjects(change: ChangeRequest, persons: Persons = BUILT_IN) -> Mapping[RbacSubject, str]:
     """Return the subjects that get no access, and why: approvers cannot grant it to themselves or their groups."""
     entries = change.status.approvals
     approvers = {same_person(name) for row in entries for name in (row.by, row.on_behalf_of) if name}
@@ -143,7 +146,7 @@ def refused_subjects(change: ChangeRequest) -> Mapping[RbacSubject, str]:
     unknown = next((row.on_behalf_of for row in now if row.on_behalf_of), None)
     refused: dict[RbacSubject, str] = {}
     for each in (rbac_subject(subject) for entry in change.spec.access for subject in entry.subjects):
-        if each.kind == "User" and same_person(each.name) in approvers:
+        if each.kind == "User" and is_among(each.name, approvers, persons):
             refused[each] = "has decided on this emergency"
         elif each.kind == "Group" and each.name in member:
             refused[each] = f"includes {member[each.name]}, who approved this emergency: list the other members by name"
@@ -152,8 +155,8 @@ def refused_subjects(change: ChangeRequest) -> Mapping[RbacSubject, str]:
     return refused
 
 
-def _subjects(change: ChangeRequest, entry: TemporaryAccess) -> frozenset[RbacSubject]:
-    refused = refused_subjects(change)
+def _subjects(change: ChangeRequest, entry: TemporaryAccess, persons: Persons) -> frozenset[RbacSubject]:
+    refused = refused_subjects(change, persons)
     return frozenset(each for each in map(rbac_subject, entry.subjects) if each not in refused)
 
 
@@ -269,12 +272,13 @@ def settle_debts(
     ratified: Ratification | None,
     passed_gates: Mapping[Key, str],
     now: datetime,
+    persons: Persons = BUILT_IN,
 ) -> tuple[Debt, ...]:
     """Return the debts, marking those that have been settled.
 
     ``passed_gates`` maps the keys of debts whose gate has passed since to an explanation.
     """
-    reviewed, _ = reviews(change, release).evaluate_entries(ASSUMED_RIGHTS)
+    reviewed, _ = reviews(change, release).evaluate_entries(AssumedRights(persons=persons))
     review, rule = (reviewed[-1] if reviewed else None), merge_emergency_terms(rules)
     roles = {need.role for need in rule.ratify} if rule else set()
 
@@ -287,7 +291,7 @@ def settle_debts(
             return passed_gates[row.key] or "the gate has passed since"
         if row.gate in _TIME_GATES and review is not None:
             return f"{_describe(review)}, which covers the missed time"
-        accepted = _accepting_review(change, reviewed, row, roles, rule)
+        accepted = _accepting_review(change, reviewed, row, roles, rule, persons)
         return f"accepted by {accepted.by} as {accepted.role}: {accepted.summary}" if accepted else None
 
     rows = []
@@ -313,14 +317,19 @@ def _ratified(ratification: Ratification | None, review: Review | None, roles: s
 
 
 def _accepting_review(
-    change: ChangeRequest, reviewed: Sequence[Review], row: Debt, roles: set[str], rule: EmergencyTerms | None
+    change: ChangeRequest,
+    reviewed: Sequence[Review],
+    row: Debt,
+    roles: set[str],
+    rule: EmergencyTerms | None,
+    persons: Persons,
 ) -> Review | None:
     """Return the review that accepts the debt, by a ratifying role and not by an approver of the emergency."""
     barred = _emergency_approvers(change, rule.approvals) if rule else frozenset()
     accepted = (
         entry
         for entry in reviewed
-        if row.gate in entry.accepts and entry.role in roles and same_person(entry.by or "") not in barred
+        if row.gate in entry.accepts and entry.role in roles and not is_among(entry.by or "", barred, persons)
     )
     return next(accepted, None)
 

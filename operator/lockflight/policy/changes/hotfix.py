@@ -170,7 +170,7 @@ def _confirmed_by(s: Snapshot, change: ChangeRequest, now: datetime) -> HotfixSt
         return HotfixStatus(counts=False, reason=f"change {name} has ended or is on hold")
     if s.release is None or spec.release != s.release.metadata.name:
         return HotfixStatus(counts=False, reason=f"change {name} is for another release")
-    if change.metadata.creator is None or lacks_submission(change):
+    if change.metadata.creator is None or lacks_submission(change, s.rights.persons):
         command = f"lockflight -n {change.metadata.namespace} change submit {name}"
         return HotfixStatus(counts=False, reason=f"no person has submitted change {name}: {command}")
     if is_emergency(change):

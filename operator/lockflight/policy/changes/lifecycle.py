@@ -14,7 +14,15 @@ from lockflight.api.environment_rules import REVIEW
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import reviews, sign_offs
-from lockflight.policy.approvals.required import Count, authors_of, barred_from_approving, lacks_submission, same_person
+from lockflight.policy.approvals.required import (
+    Count,
+    authors_of,
+    barred_from_approving,
+    is_among,
+    lacks_submission,
+    same_person,
+    why_barred,
+)
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.emergency import (
@@ -27,7 +35,8 @@ from lockflight.policy.changes.emergency import (
 )
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.rights import APPROVE, ASSUMED_RIGHTS, SIGN_OFF
+from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights
 from lockflight.policy.terms.verdicts import Verdict
 
 _P = ChangePhase
@@ -98,6 +107,7 @@ def change_state(
     *,
     production: bool = False,
     zone_name: str | None = None,
+    persons: Persons = BUILT_IN,
 ) -> ChangeState:
     """Return the state of a change. ``production`` says whether it applies to tier Production.
 
@@ -123,6 +133,7 @@ def change_state(
         emergency,
         production=production,
         zone_name=zone_name,
+        persons=persons,
     )
     if transition_is_allowed(before, after.phase):
         return after
@@ -143,18 +154,19 @@ def _current(
     *,
     production: bool,
     zone_name: str | None,
+    persons: Persons,
 ) -> ChangeState:
     """Return the state that follows from the current facts, whatever the previous phase."""
     if change.spec.unauthorized is not None:
-        return _in_review(change, release, None, "changed without permission", now)
+        return _in_review(change, release, None, "changed without permission", now, persons)
     if change.status.used_by:
-        return _used(change, count, release, promotions, now, zone_name)
+        return _used(change, count, release, promotions, now, zone_name, persons)
     if change.spec.activity is not None and change.status.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW):
-        return _activity(change, count, now, zone_name)
+        return _activity(change, count, now, zone_name, persons)
     ended = _ended_unused(change, count, now)
     if ended is not None:
         return ended
-    current = _incomplete(change, count, problems, pattern, emergency, production=production) or (
+    current = _incomplete(change, count, problems, pattern, emergency, production=production, persons=persons) or (
         _approved(change, count, now) if count.complete else _awaiting_approval(change, count)
     )
     hold = change.spec.hold
@@ -217,10 +229,11 @@ def _incomplete(
     emergency: Verdict | None,
     *,
     production: bool,
+    persons: Persons,
 ) -> ChangeState | None:
     """Return the state if something is missing before people can approve the change."""
     spec, status, names = change.spec, change.status, ", ".join(change.spec.environments)
-    if lacks_submission(change):
+    if lacks_submission(change, persons):
         message = (
             f"{change.metadata.creator}, which created this change, is not a human user: a person has to submit it "
             f"with lockflight -n {change.metadata.namespace} change submit {change.metadata.name}"
@@ -286,6 +299,7 @@ def _used(
     promotions: Sequence[Promotion],
     now: datetime,
     zone_name: str | None,
+    persons: Persons,
 ) -> ChangeState:
     """Return the state of a change that was used: Implement, Review, or Closed."""
     until = back_out_until(change, {p.metadata.uid for p in promotions if p.spec.action is Action.ROLLBACK})
@@ -311,14 +325,16 @@ def _used(
     outcome = f"never succeeded in {', '.join(remaining)}" if remaining else "implemented"
     if until is not None and not is_over:
         outcome += f"; covers a rollback until {local_or_utc(until, zone_name)}, or until it is reviewed"
-    return _in_review(change, release, until if not is_over else None, outcome, now)
+    return _in_review(change, release, until if not is_over else None, outcome, now, persons)
 
 
-def _activity(change: ChangeRequest, count: Count, now: datetime, zone_name: str | None) -> ChangeState:
+def _activity(
+    change: ChangeRequest, count: Count, now: datetime, zone_name: str | None, persons: Persons
+) -> ChangeState:
     """Return the state of an activity that may have begun. The condition Authorized says whether it may go on."""
     schedule, rejected_by = change.spec.schedule, count.rejected_by
     if schedule is None or not activity_in_progress(change, now):
-        return _in_review(change, None, None, "the time for this activity is over", now)
+        return _in_review(change, None, None, "the time for this activity is over", now, persons)
     problem = f"rejected by {rejected_by}" if rejected_by else None if count.complete else f"needs {count.missing}"
     until = local_or_utc(schedule.end, zone_name)
     message = f"{problem}: stop the activity" if problem else f"in implementation until {until}"
@@ -327,11 +343,16 @@ def _activity(change: ChangeRequest, count: Count, now: datetime, zone_name: str
 
 
 def _in_review(
-    change: ChangeRequest, release: Release | None, until: datetime | None, outcome: str, now: datetime
+    change: ChangeRequest,
+    release: Release | None,
+    until: datetime | None,
+    outcome: str,
+    now: datetime,
+    persons: Persons,
 ) -> ChangeState:
     """Return Closed once people have reviewed the change and no debts are left, and Review until then."""
     # The right to review was checked when the review was written. Losing it later does not void the review.
-    counted, ignored = reviews(change, release).evaluate_entries(ASSUMED_RIGHTS)
+    counted, ignored = reviews(change, release).evaluate_entries(AssumedRights(persons=persons))
     review, approved = (counted[-1] if counted else None), change.spec.unauthorized is None
     owed = ", ".join(describe_debt(row, now) for row in open_debts(change) if review or row.gate != REVIEW)
     times = [t for t in (until, next_due_date(change, now)) if t is not None]
@@ -377,12 +398,13 @@ class DecisionRequest:
     by: datetime | None = None
     """When the decision is too late."""
 
-    def excludes(self, person: str) -> str | None:
+    def excludes(self, person: str, persons: Persons = BUILT_IN) -> str | None:
         """Why the person is not asked; None if nothing but missing rights can be in the way."""
-        name = same_person(person)
-        if name in self.barred:
-            return f"you are {self.barred[name]}"
-        return "you have decided already" if name in self.decided else None
+        if refusal := persons.identify(person).refusal:
+            return refusal
+        if reason := why_barred(person, self.barred, persons):
+            return f"you are {reason}"
+        return "you have decided already" if is_among(person, self.decided, persons) else None
 
 
 def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator[DecisionRequest]:
@@ -414,12 +436,12 @@ def missing_approvals(summary: str | None) -> Iterator[tuple[int, str]]:
 
 
 def asked_to_sign_off(
-    promotion: Promotion, effective: EffectiveEnvironment, release: Release | None
+    promotion: Promotion, effective: EffectiveEnvironment, release: Release | None, persons: Persons = BUILT_IN
 ) -> Iterator[DecisionRequest]:
     """The roles whose sign-off the promotion still needs."""
     if promotion.status.phase is not Phase.AWAITING_SIGN_OFF or release is None:
         return
-    count = sign_offs(promotion, effective, release).count(ASSUMED_RIGHTS)
+    count = sign_offs(promotion, effective, release).count(AssumedRights(persons=persons))
     needs = {need.role: need.count for need in count.needs}
     for role, _ in count.missing_roles():
         decided = frozenset(map(same_person, count.by_role.get(role, ())))

@@ -251,7 +251,7 @@ def _approves(s: Snapshot, change: ChangeRequest, verdict: Verdict) -> Snapshot 
         # These approvals are there already and do not count, so more of them would not help.
         return None
     s = _with_status(s, change, approvals=(*change.status.approvals, *entries))
-    return replace(s, rights=AssumedRights(known=s.rights))
+    return replace(s, rights=AssumedRights(known=s.rights, persons=s.rights.persons))
 
 
 def _completes_change(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot | None:

@@ -30,7 +30,7 @@ from lockflight.policy.plans.plan import external_steps
 from lockflight.policy.snapshot import EffectiveEnvironment, RelatedApplication, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Revision, deployer_user
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Signature, UntrustedSignature
+from lockflight.policy.terms.rights import AssumedRights, Signature, UntrustedSignature
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
 
 
@@ -134,7 +134,7 @@ def outlook(s: Snapshot, target: Target) -> Outlook:
         not_checked[reasons.ACCESS_LADDER] = f"who has access to {namespace}"
     elif operations_subjects(effective.spec.access or ()):
         not_checked[reasons.ACCESS_LADDER] = "whether subjects with purpose Operations may create Releases"
-    if change is not None and change.status.approvals and s.rights is ASSUMED_RIGHTS:
+    if change is not None and change.status.approvals and isinstance(s.rights, AssumedRights):
         not_checked[reasons.CHANGE_CONTROL] = "whether the approvers still have their roles"
     s = replace(
         s,

@@ -136,7 +136,7 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
             "create the change again"
         )
         return waiting(reasons.CREATOR_UNKNOWN, message)
-    if lacks_submission(change):
+    if lacks_submission(change, inputs.snapshot.rights.persons):
         # Also required for standard changes: a person has to be responsible.
         message = (
             f"change {name} was created by {change.metadata.creator}, which is not a human user: a person has to "

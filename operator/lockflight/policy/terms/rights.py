@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api.common import CANARY
+from lockflight.policy.terms.persons import BUILT_IN, Persons
 
 APPROVAL_ROLES: Final = "approvalroles"
 APPROVE: Final = "approve"
@@ -36,6 +37,8 @@ class Rights:
     """The API server's answers. A question without an answer could not be asked."""
 
     answers: Mapping[Question, bool] = field(default_factory=dict)
+    persons: Persons = field(default=BUILT_IN, kw_only=True)
+    """Who is behind the names of these users."""
 
     def may(self, question: Question) -> bool | None:
         """The answer, or None."""

@@ -85,7 +85,7 @@ async def reconcile(deps: Deps, change: ChangeRequest) -> datetime | None:
         plan_digest=digest,
         delegations=delegations,
     )
-    rights = await ask_rights(deps, ballot.questions(), fresh=False)
+    rights = await ask_rights(deps, ballot.questions(deps.options.persons), fresh=False)
     verdict = change_status(
         bulk_change,
         effective_environments,

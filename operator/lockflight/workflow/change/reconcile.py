@@ -145,7 +145,7 @@ async def reconcile(deps: Deps, change: ChangeRequest) -> datetime | None:
         change, (), tuple(effective_of_debts.values()), release=release, plan_digest=digest, delegations=delegations
     )
     # Other tools act on the condition of an activity without checking again, so use fresh permissions.
-    rights = await ask_rights(deps, ballot.questions(), fresh=change.spec.activity is not None)
+    rights = await ask_rights(deps, ballot.questions(deps.options.persons), fresh=change.spec.activity is not None)
     listed = deps.store.list_cached(FreezeWindow, deps.options.root_namespace, stack)
     overridden = freezes_to_override(
         change, (*listed, *critical_date_freezes(deps, stack, effective_environments.values(), now))

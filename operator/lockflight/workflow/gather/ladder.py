@@ -53,14 +53,14 @@ async def temporary_access(deps: Deps, stack: str, environment: str, *, fresh: b
             *(deps.hub.get("ChangeRequest", c.metadata.namespace, c.metadata.name) for c in changes)
         )
         changes = tuple(c for c in read if isinstance(c, ChangeRequest))
-    return active_grants(changes, environment, deps.clock.now())
+    return active_grants(changes, environment, deps.clock.now(), deps.options.persons)
 
 
 def warn_about_refused_access(deps: Deps, stack: str, environment: str) -> None:
     """Emit an event for people whom an approved emergency names, but who may not get access."""
     now = deps.clock.now()
     for change in changes_with_access(deps, stack, environment):
-        refused = refused_subjects(change) if grants_access(change, environment, now) else {}
+        refused = refused_subjects(change, deps.options.persons) if grants_access(change, environment, now) else {}
         if refused:
             text = "; ".join(f"{subject} {reason}" for subject, reason in sorted(refused.items()))
             deps.events.emit(change, Severity.WARNING, reasons.ACCESS_REFUSED_TO_APPROVER, f"no access: {text}")

@@ -26,7 +26,9 @@ def current_passages(
     """The proofs in the release's status, updated with everything that its application's promotions have done since."""
     needs = {name: tuple(e.spec.exit.sign_offs) if e.spec.exit else () for name, e in effective_environments.items()}
     promotions = _relevant_promotions(deps, release)
-    return updated_passages(release.status.environments, release, promotions, environments, deps.clock.now(), needs)
+    return updated_passages(
+        release.status.environments, release, promotions, environments, deps.clock.now(), needs, deps.options.persons
+    )
 
 
 def current_targets(deps: Deps, environment: Environment) -> tuple[TargetStatus, ...]:

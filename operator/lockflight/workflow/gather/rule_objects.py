@@ -43,7 +43,8 @@ async def ask_rights(deps: Deps, questions: Iterable[Question], *, fresh: bool) 
     """Ask the API server who may do what. Questions without an answer are left out, so those decisions do not count."""
     different = tuple(dict.fromkeys(questions))
     answers = await asyncio.gather(*(_ask(deps, question, fresh=fresh) for question in different))
-    return Rights({q: answer for q, answer in zip(different, answers, strict=True) if answer is not None})
+    answered = {q: answer for q, answer in zip(different, answers, strict=True) if answer is not None}
+    return Rights(answered, persons=deps.options.persons)
 
 
 async def _ask(deps: Deps, q: Question, *, fresh: bool) -> bool | None:

@@ -83,6 +83,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
     standard = rule_objects.standard_change_of(context, objects.changes[0]) if len(objects.changes) == 1 else None
     snapshot = Snapshot(
         stack=stack,
+        rights=Rights(persons=context.options.persons),
         unreadable={
             kind: problem
             for kind, of in changes_by_promotion.items()
@@ -404,7 +405,7 @@ def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
         deployer_has_access=last.deployer_has_access,
         plan=last.plan,
         revisions=last.revisions,
-        rights=_ExpectedRights(last.rights.answers),
+        rights=_ExpectedRights(last.rights.answers, persons=s.rights.persons),
         signatures=last.signatures,
         admission=last.admission,
         running_footprints=last.running_footprints,

@@ -53,7 +53,7 @@ def decisions(deps: Deps, stack: str) -> Iterator[Item]:
             rules_by_environment[name] = effective_environment(deps, environment) if environment is not None else None
         effective = rules_by_environment[name]
         release = deps.store.get(Release, stack, promotion.spec.release_ref.name)
-        yield from sign_off_requests(promotion, effective, release)
+        yield from sign_off_requests(promotion, effective, release, deps.options.persons)
     rules: tuple[type[Rule], ...] = (Environment, FreezeWindow, ReleaseCalendar, StandardChange)
     for kind in rules:
         for rule in deps.store.list(kind, stack):
@@ -67,7 +67,7 @@ def reviews(deps: Deps, stack: str) -> Iterator[Item]:
             environments = (deps.store.get(Environment, *key) for key in environments_of(change))
             effective = [effective_environment(deps, each) for each in environments if each is not None]
             release = deps.store.get(Release, stack, change.spec.release)
-            yield from review_requests(change, release, effective, deps.clock.now())
+            yield from review_requests(change, release, effective, deps.clock.now(), deps.options.persons)
 
 
 def held_back(deps: Deps, freeze: FreezeWindow, namespace: str) -> list[str]:
