@@ -14,7 +14,8 @@ from lockflight.api.environment_rules import Trust
 from lockflight.api.evidence import PULL_REQUEST, Evidence, EvidenceWord
 from lockflight.api.release import Release
 from lockflight.policy.approvals.failures import standing_failures
-from lockflight.policy.approvals.required import authors_of, editors_of, is_person, same_person
+from lockflight.policy.approvals.required import authors_of, editors_of, is_among, is_person, same_person, why_barred
+from lockflight.policy.terms.persons import BUILT_IN, Kind, Persons
 from lockflight.policy.terms.rights import (
     APPROVAL_ROLES,
     ATTEST,
@@ -208,7 +209,7 @@ def evidence_status(
     now: datetime,
 ) -> EvidenceStatus:
     """Evaluate evidence of type ``kind``: each author's latest entry counts, and one failure fails it."""
-    latest = _latest_entries(release, kind)
+    latest = _standing_entries(release, kind, rights.persons)
     if any(claim.type == kind and claim.result == "Failed" for claim in release.spec.evidence):
         return EvidenceStatus(kind, failed_by="spec.evidence", final=True)
     if reporter := evidence_failed_by(release, kind):
@@ -272,14 +273,17 @@ def _entry_expires(statement: _Entry, kind: str, signatures: Mapping[str, Signat
     return signature_expires(signature, kind, now) if isinstance(signature, TrustedSignature) else None
 
 
-def pull_request_objection(entry: Evidence | EvidenceWord, release: Release) -> str | None:
+def pull_request_objection(entry: Evidence | EvidenceWord, release: Release, persons: Persons = BUILT_IN) -> str | None:
     """Why the pull request was not independently reviewed; None if someone other than its authors reviewed it."""
     authors = (*(entry.authors or ()), *(release.spec.source.authors if release.spec.source else ()))
     author_names = {name for author in authors for name in _aliases(author)}
     if not entry.reviewers:
         return "names no reviewer"
-    if all(author_names & set(_aliases(reviewer)) for reviewer in entry.reviewers):
-        return f"names only its own authors as reviewers: {', '.join(entry.reviewers)}"
+    reviewers = [name for name in entry.reviewers if is_person(name, persons)]
+    if not reviewers:
+        return f"names no person as a reviewer, only {', '.join(entry.reviewers)}"
+    if all(author_names & set(_aliases(name)) or is_among(name, authors, persons) for name in reviewers):
+        return f"names only its own authors as reviewers: {', '.join(reviewers)}"
     return None
 
 
@@ -288,6 +292,16 @@ def _aliases(person: str) -> Iterator[str]:
     for alias in (person, *parseaddr(person)):
         if alias:
             yield same_person(alias)
+
+
+def _standing_entries(release: Release, kind: str, persons: Persons) -> Sequence[_Entry]:
+    """The latest entries, without the passes and waivers that their person has withdrawn under another name."""
+    latest = _latest_entries(release, kind)
+    return tuple(
+        statement
+        for index, statement in enumerate(latest, 1)
+        if not is_among(statement.by, (e.by for e in latest[index:] if e.entry.result == "Withdrawn"), persons)
+    )
 
 
 def _latest_entries(release: Release, kind: str) -> Sequence[_Entry]:
@@ -325,18 +339,19 @@ def _entry_objection(release: Release, spec: EnvironmentSpec, statement: _Entry,
     if (
         entry.type == PULL_REQUEST
         and entry.result == "Passed"
-        and (objection := pull_request_objection(entry, release))
+        and (objection := pull_request_objection(entry, release, rights.persons))
     ):
         return objection
     if isinstance(entry, EvidenceWord) and entry.result == "NotApplicable":
         waivable = (spec.entry.waivable if spec.entry else None) or ()
-        barred = _barred_from_waiving(release)
+        cause = rights.persons.identify(statement.by).cause
         if entry.type not in waivable:
             return f"waived it, but entry.waivable does not list {entry.type}"
-        if not is_person(statement.by):
-            return "waived it, but is not a human user"
-        if same_person(statement.by) in barred:
-            return f"waived it, but is {barred[same_person(statement.by)]}"
+        if cause is not None:
+            problem = "is not a human user" if cause.kind is Kind.PROGRAM else f"{cause.text}: {cause.fix}"
+            return f"waived it, but {problem}"
+        if reason := why_barred(statement.by, _barred_from_waiving(release), rights.persons):
+            return f"waived it, but is {reason}"
     return _required_right(release, statement).objection(rights)
 
 

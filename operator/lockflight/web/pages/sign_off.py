@@ -14,7 +14,6 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.evidence import evidence_failed_by
 from lockflight.policy.approvals.failures import replaced_failures
-from lockflight.policy.approvals.required import same_person
 from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.environments.effective import upstream_environments
 from lockflight.web import decisions
@@ -31,8 +30,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200) -> web.Respon
     environment = await visit.person.get(Environment, stack, promotion.spec.environment_ref.name)
     objects = await visit.objects((stack,))
     effective = objects.rules_for(promotion)
-    requests = list(asked_to_sign_off(promotion, effective, release)) if effective else []
-    own_entries = [e for e in promotion.status.sign_offs if same_person(e.by or "") == same_person(visit.person.name)]
+    requests = list(asked_to_sign_off(promotion, effective, release, objects.persons)) if effective else []
+    own_entries = [e for e in promotion.status.sign_offs if objects.persons.same(e.by or "", visit.person.name)]
     return visit.page(
         "sign_off.html",
         status=status,
