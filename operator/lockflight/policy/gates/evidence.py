@@ -41,14 +41,15 @@ def _failed(rows: list[EvidenceStatus], stack: str, release: str, spec: Environm
     if any(row.final for row in rows):
         return denied(reasons.EVIDENCE_FAILED, f"{failures}: fix the problem and build a new version")
     kind = rows[0].kind
-    signed = spec.entry is not None and kind in (spec.entry.signed or ())
-    result = "--attestation FILE" if signed else "--result Passed"
-    if kind == PULL_REQUEST:
-        result += " --reviewer NAME"
+    if spec.entry is not None and kind in (spec.entry.signed or ()):
+        command = f"lockflight -n {stack} attest {release} --type {kind} --attestation FILE --reason WHY"
+    else:
+        command = f"lockflight -n {stack} attest {release} --type {kind} --result Passed --reason WHY"
+    reviewer = " --reviewer NAME" if kind == PULL_REQUEST else ""
     return waiting(
         reasons.EVIDENCE_FAILED,
-        f"{failures}: fix the problem and build a new version; if the test was wrong, the same account runs lockflight "
-        f"-n {stack} attest {release} --type {kind} {result} --reason WHY",
+        f"{failures}: fix the problem and build a new version; if the test was wrong, the same account runs "
+        f"{command}{reviewer}",
         waiting_for=[WaitingFor(who=row.failed_by[:128], what=f"failed {row.kind} of {release}") for row in rows],
     )
 
