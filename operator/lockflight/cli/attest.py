@@ -1,7 +1,5 @@
 """``attest``: adds evidence to a release, or reports the result of an external step or verification."""
 
-import base64
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -10,79 +8,17 @@ from typing import Any
 
 import click
 
-from lockflight.api.evidence import MOST_SIGNED
 from lockflight.api.kinds import PROMOTION, RELEASE
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
+from lockflight.cli.attestations import Attestation, read_attestation
 from lockflight.cli.commands import CliError
 from lockflight.cli.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports
 from lockflight.cli.objects import first_problem, get, signed_entry, wait_for
 from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
 from lockflight.cli.readers import LEVELS, Format, ReportError, read_source
-
-
-@dataclass(frozen=True, slots=True)
-class Attestation:
-    """A signed attestation, with the type and result that it claims. The signature is not verified here."""
-
-    text: str
-    kind: str | None
-    result: str
-
-
-def read_attestation(path: Path, kind: str | None) -> Attestation:
-    """Read an attestation. ``kind`` selects the type if there are several. Raises CliError."""
-    try:
-        return _read_statement(path, kind)
-    except (OSError, ValueError, KeyError, TypeError, AttributeError, RecursionError) as problem:
-        message = (
-            str(problem)
-            if isinstance(problem, OSError | _UnfitError)
-            else "it is not a DSSE envelope or Sigstore bundle"
-        )
-        msg = f"{path}: {message}"
-        raise CliError(msg) from problem
-
-
-class _UnfitError(ValueError):
-    """The file is an attestation, but cannot be used."""
-
-
-def _read_statement(path: Path, kind: str | None) -> Attestation:
-    from lockflight.policy.approvals.evidence import read_test_result
-
-    # The limit is higher here, because whitespace is removed before the final check below.
-    with path.open("rb") as file:
-        data = file.read(8 * MOST_SIGNED + 1)
-    if len(data) > 8 * MOST_SIGNED:
-        raise _UnfitError(_too_large(len(data)))
-    document: Any = json.loads(data)
-    text = json.dumps(document, separators=(",", ":"))
-    if len(text) > MOST_SIGNED:
-        raise _UnfitError(_too_large(len(text)))
-    envelope = document.get("dsseEnvelope") or document
-    payload = base64.b64decode(envelope["payload"].replace("-", "+").replace("_", "/"))
-    try:
-        result, names = read_test_result(payload)
-    except ValueError as problem:
-        msg = f"it does not contain an in-toto test-result statement: {problem}"
-        raise _UnfitError(msg) from problem
-    if kind is not None and kind not in names:
-        msg = f"its statement is about {', '.join(names) or 'nothing'} (predicate.configuration), not {kind}"
-        raise _UnfitError(msg)
-    if kind is None and len(names) != 1:
-        msg = f"its statement is about {', '.join(names)}: say which with --type"
-        raise _UnfitError(msg)
-    if result == "WARNED":
-        msg = "its result is WARNED, which is neither passed nor failed"
-        raise _UnfitError(msg)
-    return Attestation(text, kind or names[0], "Passed" if result == "PASSED" else "Failed")
-
-
-def _too_large(size: int) -> str:
-    return f"it has {size} characters, the limit is {MOST_SIGNED}: leave out the names of individual tests"
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +40,7 @@ class EvidenceOptions:
 
 def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta) -> None:
     """Append the evidence to the release. Raises click.UsageError, or CliError for an invalid report."""
-    entries = [entry(each) for each in _per_type(options)]
+    entries = _entries(options)
     for _, remark in entries:
         if remark:
             output.note(remark)
@@ -118,15 +54,22 @@ def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta
     output.show_object(app, written, RELEASE.plural, f"{', '.join(results)}, attested by {evidence['by']}")
 
 
-def _per_type(options: EvidenceOptions) -> list[EvidenceOptions]:
-    """Without --type, reports of tests and of scans are evidence of two types."""
+def _entries(options: EvidenceOptions) -> list[tuple[dict[str, Any], str | None]]:
+    signed = read_attestation(options.attestation, options.kind) if options.attestation else None
+    if signed is not None and signed.also_passed is not None:
+        failure, _ = entry(replace(options, reason=None, reviewers=()), signed)
+        if options.reason:
+            return [(failure, None), entry(options, signed.also_passed)]
+        return [(failure, "one attestation failed and another passed: if the failure was wrong, add --reason WHY")]
+    # Without --type, reports of tests and of scans are evidence of two types.
     if options.junit and options.sarif and options.kind is None:
-        return [replace(options, sarif=None), replace(options, junit=None)]
-    return [options]
+        return [entry(replace(options, sarif=None)), entry(replace(options, junit=None))]
+    return [entry(options, signed)]
 
 
-def entry(options: EvidenceOptions) -> tuple[dict[str, Any], str | None]:
-    """The evidence without its author, and a remark about the report, if any."""
+def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[dict[str, Any], str | None]:
+    """The evidence without its author, and a remark about the report, if any. ``signed`` is the attestation, if it
+    was read already."""
     from pydantic import ValidationError
 
     from lockflight.api.evidence import PULL_REQUEST, EvidenceWord
@@ -135,7 +78,8 @@ def entry(options: EvidenceOptions) -> tuple[dict[str, Any], str | None]:
         msg = "--attestation already contains the result: omit --junit, --sarif, and --result"
         raise click.UsageError(msg)
     read = _read_report(options)
-    signed = read_attestation(options.attestation, options.kind) if options.attestation else None
+    if signed is None and options.attestation:
+        signed = read_attestation(options.attestation, options.kind)
     kind = read.evidence.type if read else options.kind or (signed.kind if signed else None)
     result = read.evidence.result if read else options.result or (signed.result if signed else None)
     if kind is None or result is None:
@@ -162,7 +106,7 @@ def entry(options: EvidenceOptions) -> tuple[dict[str, Any], str | None]:
         "digest": read.evidence.digest if read else None,
         "reviewers": options.reviewers or None,
         "authors": options.authors or None,
-        "attestation": signed.text if signed else None,
+        "attestation": (signed.text or None) if signed else None,
     }
     try:
         evidence = EvidenceWord.model_validate({key: value for key, value in fields.items() if value is not None})
@@ -214,7 +158,7 @@ RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 )
 @click.option("--junit", type=_PATH, multiple=True, help="JUnit or TRX report, a folder, or a quoted glob; repeat.")
 @click.option("--sarif", type=_PATH, multiple=True, help="SARIF report, a folder, or a quoted glob; repeat.")
-@click.option("--attestation", type=_FILE, help="Signed result: a DSSE envelope or a Sigstore bundle.")
+@click.option("--attestation", type=_FILE, help="Signed results: DSSE envelopes or Sigstore bundles.")
 @click.option(
     "--fail-on",
     type=click.Choice(LEVELS),
@@ -224,7 +168,7 @@ RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 )
 @click.option("--result", type=click.Choice(RESULTS), help="Result of the check or of the step.")
 @click.option("--role", type=RoleType(), help="Your role, for a step or a waiver.")
-@click.option("--reason", metavar="TEXT", help="Reason; required for a waiver (NotApplicable).")
+@click.option("--reason", metavar="TEXT", help="Reason; required for a waiver, and to replace your Failed.")
 @click.option("--url", metavar="URL", help="URL of the report.")
 @click.option("--reviewer", "reviewers", multiple=True, metavar="NAME", help="pull-request: a reviewer; repeat.")
 @click.option("--author", "authors", multiple=True, metavar="NAME", help="pull-request: an author; repeat.")
