@@ -211,6 +211,7 @@ def _recorded(text: str, uid: str) -> Recorded:
     objects = (*rendered.objects, *rendered.hooks)
     idle = split(*(hook.get("manifest") or "" for hook in hooks if not _ran_since(hook, began)))
     idle_objects = (*idle.objects, *idle.hooks)
+    uncertain = split(*(hook.get("manifest") or "" for hook in hooks if _ran_since(hook, began) and _uncertain(hook)))
     return Recorded(
         chart=str(metadata["name"]),
         chart_version=str(metadata["version"]),
@@ -218,7 +219,14 @@ def _recorded(text: str, uid: str) -> Recorded:
         objects=objects,
         contents=_contents(release, uid),
         idle_hooks=tuple(obj for obj in objects if obj in idle_objects),
+        uncertain_hooks=(*uncertain.objects, *uncertain.hooks),
     )
+
+
+def _uncertain(hook: Mapping[str, Any]) -> bool:
+    """Whether the object of an earlier run may have been in its way. Without a policy, Helm deletes that first."""
+    policies = hook.get("delete_policies") or ("before-hook-creation",)
+    return hook["last_run"].get("phase") != "Succeeded" and "before-hook-creation" not in policies
 
 
 def _ran_since(hook: Mapping[str, Any], began: str | None) -> bool:

@@ -36,6 +36,7 @@ class PrometheusMetrics:
         self._counter(
             "applied_otherwise_total", "Deployments whose objects differ from the rendered manifests.", *labels
         )
+        self._counter("comparisons_total", "Comparisons of a target with what was deployed, from UAT on.", *labels)
         self._counter("drift_corrections_total", "Corrections of drift, by result.", *labels, "result")
         self._declare_figures()
         self._gauge("self_test_failures", "Failures of the last self-test.", "half")

@@ -91,6 +91,8 @@ class Recorded:
     """Digest of what a rollback would apply. Includes the UID of Helm's Secret so that values cannot be guessed."""
     idle_hooks: tuple[Mapping[str, Any], ...] = ()
     """The hooks and tests among ``objects`` that did not run for this revision. Live ones are from an earlier one."""
+    uncertain_hooks: tuple[Mapping[str, Any], ...] = ()
+    """Those that did not succeed and do not delete the object of an earlier run first. The live one may be either."""
 
     @property
     def applied(self) -> tuple[Mapping[str, Any], ...]:

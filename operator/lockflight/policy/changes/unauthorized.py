@@ -1,8 +1,8 @@
 """Records of unauthorized changes: one ChangeRequest for each target, to which findings are added while it is open."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from lockflight.api.change_records import FindingStatus
@@ -14,6 +14,9 @@ from lockflight.policy.live.manifest_comparison import Difference
 MAX_FINDINGS: Final = 64
 """How many findings a record can list."""
 _TITLE, _TEXT = 256, 1024
+_PODS_OF: Final = "Pods of "
+_ROLLOUT: Final = timedelta(minutes=10)
+"""How long after a workload was changed its changed pods count as the same change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +39,7 @@ def finding_of(difference: Difference) -> Finding:
     manager = f", field manager {difference.manager}" if difference.manager else ""
     # Pods are replaced all the time, so their owner is named instead.
     return Finding(
-        f"{'Pods of ' if difference.pod else ''}{difference.ref}"[:512],
+        f"{_PODS_OF if difference.pod else ''}{difference.ref}"[:512],
         f"{description}{manager}"[:_TEXT],
         difference.by[:253],
     )
@@ -93,6 +96,31 @@ def record_has_findings(record: ChangeRequest, findings: Sequence[Finding], now:
     """Return whether the record already contains all findings."""
     recorded = {_key(row) for row in record.status.findings}
     return {_key(row) for row in merge_findings((), findings, now)} <= recorded
+
+
+def repeats_alert(record: ChangeRequest, index: int, changes: Iterable[ChangeRequest]) -> bool:
+    """Return whether a finding is about the same change as an earlier one, so that it needs no alert of its own.
+
+    That is another field of the same object, or a finding about a namespace, which the records of all its applications
+    get. ``changes`` are those of the stack.
+    """
+    findings = record.status.findings
+    if index >= len(findings):
+        return False
+    finding = findings[index]
+    if finding.object.startswith("Namespace/"):
+        same = ((row, c) for c in changes for row in c.status.findings if _key(row) == _key(finding))
+        return any(_recording_order(*other) < _recording_order(finding, record) for other in same)
+    owner = finding.object.removeprefix(_PODS_OF)
+    within = _ROLLOUT if owner != finding.object else timedelta()
+    return any(
+        earlier.object in (finding.object, owner) and finding.first_seen - earlier.first_seen <= within
+        for earlier in findings[:index]
+    )
+
+
+def _recording_order(finding: FindingStatus, record: ChangeRequest) -> tuple[datetime, str]:
+    return finding.first_seen, record.spec.unauthorized.application if record.spec.unauthorized else ""
 
 
 def finding_outcome(

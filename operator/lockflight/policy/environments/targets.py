@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api.environment import HelmRevision, TargetStatus
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest, version_label
@@ -260,6 +260,7 @@ def baselines(
     """
     promotions_into = tuple(promotions)
     promoted, last_promoted = _promoted_revisions(promotions_into), _last_promoted_revisions(promotions_into)
+    replacing = unfinished_replacements(promotions_into)
     result: list[Baseline] = []
     older: list[tuple[Revision, int]] = []
     unfinished: list[str] = []
@@ -273,7 +274,9 @@ def baselines(
         labeled = [r for r in history if r.promotion_uid]
         # If its promotions were deleted, use the newest revision that Lockflight made.
         last_promoted_revision = ([r for r in labeled if r.revision in promoted.get(name, ())] or labeled)[-1]
-        if newest.status is HelmStatus.DEPLOYED:
+        if name in replacing and newest == last_promoted_revision:
+            unfinished.append(name)
+        elif newest.status is HelmStatus.DEPLOYED:
             result.append(Baseline(newest, last_promoted_revision))
         elif last_promoted_revision != newest and last_promoted_revision.status in (
             HelmStatus.DEPLOYED,
@@ -288,6 +291,22 @@ def baselines(
     newest_of = {r.helm_release: r for r in sorted(revisions, key=lambda r: r.revision)}
     replaced = tuple(newest_of[name] for name in sorted(set(expected) & other_names))
     return Baselines(tuple(result), tuple(unfinished), tuple(missing), replaced, tuple(older))
+
+
+def unfinished_replacements(promotions: Iterable[Promotion]) -> Mapping[str, tuple[str, ...]]:
+    """By Helm release, the objects that the last promotion began to replace, if it neither finished nor rolled back."""
+    in_order = sorted(promotions, key=execution_order)
+    last = {c.helm_release: c for p in in_order for c in p.status.components if c.numbers or c.replaced}
+    return {name: c.replaced for name, c in last.items() if c.replaced and c.state not in ("Deployed", "RolledBack")}
+
+
+def installed_components(promotion: Promotion) -> tuple[ComponentStatus, ...]:
+    """The components of a promotion, without new ones that it has begun to uninstall after a failure."""
+    execution = promotion.status.execution
+    backed_out = execution is not None and execution.remediation in ("Rollback", "Uninstall")
+    return tuple(
+        c for c in promotion.status.components if not backed_out or c.previous_revision or c.state == "Deployed"
+    )
 
 
 def revisions_fingerprint(revisions: Sequence[Revision]) -> str:
@@ -318,6 +337,9 @@ def _last_promoted_revisions(promotions: Iterable[Promotion]) -> Mapping[str, in
                 latest.pop(row.helm_release, None)
             elif row.contents is not None:
                 latest[row.helm_release] = row.revision
+            elif 1 in row.numbers:
+                # It was installed anew, after an earlier promotion had uninstalled it.
+                latest.pop(row.helm_release, None)
     return latest
 
 

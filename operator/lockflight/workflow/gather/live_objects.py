@@ -17,6 +17,7 @@ from lockflight.policy.environments.targets import (
     RevisionLedger,
     application_revisions,
     baselines,
+    installed_components,
     revision_ledger,
     revisions_fingerprint,
     without_foreign_labels,
@@ -307,7 +308,7 @@ def _expected_helm_releases(deps: Deps, environment: Environment, application: s
     row = environment.target_of(application)
     promotion = deps.store.promotion(row.promotion_uid) if row is not None else None
     return (
-        {c.helm_release for c in promotion_in(environment, promotion).status.components}
+        {c.helm_release for c in installed_components(promotion_in(environment, promotion))}
         if promotion is not None
         else set()
     )

@@ -10,11 +10,9 @@ import structlog
 from lockflight.api import reasons
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Tier, condition, merge
 from lockflight.api.environment import Environment, TargetStatus
-from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.environments.settings import drift_ignored_fields
-from lockflight.policy.environments.targets import removal_has_begun
-from lockflight.policy.environments.waves import promotion_in, promotions_in
+from lockflight.policy.live.expected import closest_manifests
 from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.manifest_comparison import (
     Difference,
@@ -28,15 +26,15 @@ from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.ports.kubernetes import Live
 from lockflight.ports.operator import Severity
-from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.helm.run import Failure, PlannedRun
 from lockflight.workflow.live.configuration import SOURCES_INTERVAL as SOURCES_INTERVAL
 from lockflight.workflow.live.configuration import configuration_pending as configuration_pending
 from lockflight.workflow.live.configuration import refresh_configuration_pending
 from lockflight.workflow.live.drift import check_and_revert_drift, record_differences, unreported_drift
+from lockflight.workflow.live.own_work import read_expected, work_stamp
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import Index, Key, key_of
+from lockflight.workflow.runtime.keys import Key, key_of
 from lockflight.workflow.runtime.status import write_status
 
 log = structlog.get_logger()
@@ -151,7 +149,7 @@ async def _compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
 
 
 def _forget_replaced_deployments(deps: Deps, environments: Sequence[Environment]) -> None:
-    running = {(row.promotion_uid, row.namespace) for each in environments for row in each.status.targets}
+    running = {(stamp, row.namespace) for each in environments for row, stamp in _free_targets(deps, each)}
     deps.comparisons.keep_only(running)
 
 
@@ -168,7 +166,7 @@ async def _compare_safely(deps: Deps, environment: Environment) -> None:
 
 
 _Compared = dict[tuple[str, str, str], tuple[tuple[Difference, ...], Mapping[Ref, Mapping[str, Any]]]]
-"""By namespace, application, and promotion UID: how the target differs from what was applied, and its live objects."""
+"""By namespace, application, and work stamp: how the target differs from what was applied, and its live objects."""
 
 
 async def _compare_with_retries(deps: Deps, environment: Environment) -> None:
@@ -193,60 +191,51 @@ def _environments_to_compare(deps: Deps) -> tuple[Environment, ...]:
 
 
 async def _compare_environment(deps: Deps, environment: Environment, compared: _Compared) -> None:
-    if environment.spec.tier.rank >= Tier.UAT.rank:
+    is_recorded = environment.spec.tier.rank >= Tier.UAT.rank
+    if is_recorded:
         environment = await _compare_targets(deps, environment, compared)
     effective, free = effective_environment(deps, environment), _free_targets(deps, environment)
-    differing: list[tuple[TargetStatus, tuple[Difference, ...]]] = []
+    stamps = {(row.namespace, row.application): stamp for row, stamp in free}
+    differing: dict[tuple[str, str], tuple[Difference, ...]] = {}
     live: dict[tuple[str, str], Mapping[Ref, Mapping[str, Any]]] = {}
-    if environment.spec.tier.rank >= Tier.UAT.rank:
-        for row in free:
-            if (found := compared.get((row.namespace, row.application, row.promotion_uid))) is not None:
-                differences, live[row.namespace, row.application] = found
-                deps.drift.record_differences(environment.in_cluster_of(row).target_key(row.application), differences)
-                differing.append((row, differences))
+    if is_recorded:
+        for row, stamp in free:
+            place = row.namespace, row.application
+            if (found := compared.get((*place, stamp))) is not None:
+                differing[place], live[place] = found
+                deps.drift.record_differences(environment.in_cluster_of(row).target_key(row.application), found[0])
         environment = await _write_condition(deps, environment, _describe_targets(deps, environment))
-    environment = await check_and_revert_drift(deps, environment, effective, free, live)
+    environment = await check_and_revert_drift(deps, environment, effective, [row for row, _ in free], live, stamps)
     environment = await refresh_configuration_pending(deps, environment, effective)
-    for row, applied in differing:
-        selected = environment.in_cluster_of(row)
-        drift = unreported_drift(deps, selected, row.application, applied)
-        await record_differences(deps, selected, row.application, (*applied, *drift))
+    for row, _ in free if is_recorded else ():
+        selected, applied = environment.in_cluster_of(row), differing.get((row.namespace, row.application))
+        differences = (*(applied or ()), *unreported_drift(deps, selected, row.application, applied or ()))
+        await record_differences(deps, selected, row.application, differences, complete=applied is not None)
+        if applied is not None:
+            deps.metrics.count("comparisons_total", stack=environment.metadata.namespace, environment=effective.name)
 
 
-def _free_targets(deps: Deps, environment: Environment) -> list[TargetStatus]:
-    """The targets in which nothing is being deployed or removed. The others are compared afterwards."""
-    around = deps.store.by_index(
-        Promotion, Index.PROMOTIONS_INTO, environment.metadata.namespace, environment.metadata.name
-    )
-    removals = [p for p in around if p.spec.action is Action.REMOVE]
-    # The status follows a deployment about a second later.
-    running = {(row.namespace, row.application): row.promotion_uid for row in running_targets(deps, environment)}
-    return [
-        row
-        for row in environment.status.targets
-        if not deps.executions.is_reserved(row.namespace, row.application)
-        and running.get((row.namespace, row.application)) == row.promotion_uid
-        and not removal_has_begun(
-            row, promotions_in(environment.in_cluster_of(row), removals), environment.metadata.name
-        )
-    ]
+def _free_targets(deps: Deps, environment: Environment) -> list[tuple[TargetStatus, str]]:
+    """The targets in which nothing is being deployed or removed, with their work stamps."""
+    stamped = ((row, work_stamp(deps, environment, row)) for row in environment.status.targets)
+    return [(row, stamp) for row, stamp in stamped if stamp is not None]
 
 
 async def _compare_targets(deps: Deps, environment: Environment, compared: _Compared) -> Environment:
     """Add what is missing in ``compared``. Returns the environment as it is afterwards."""
     effective = effective_environment(deps, environment)
-    for row in _free_targets(deps, environment):
-        key = (row.namespace, row.application, row.promotion_uid)
-        if key in compared or deps.executions.is_reserved(row.namespace, row.application):
+    for row in environment.status.targets:
+        stamp = work_stamp(deps, environment, row)
+        if stamp is None or (row.namespace, row.application, stamp) in compared:
             continue
         try:
-            found = await _compare_target(deps, environment.in_cluster_of(row), effective, row)
+            found = await _compare_target(deps, environment.in_cluster_of(row), effective, row, stamp)
         except PortError as problem:
             # Compare the others, and look for drift with what Helm's storage still has.
             log.warning("could not compare a target", name=row.application, problem=str(problem))
             continue
-        if not deps.executions.is_reserved(row.namespace, row.application):
-            compared[key] = found
+        if work_stamp(deps, environment, row) == stamp:
+            compared[row.namespace, row.application, stamp] = found
     # Comparing takes long if there are many targets, and promotions that end meanwhile change the status.
     latest = deps.store.get(Environment, environment.metadata.namespace, environment.metadata.name)
     return latest if latest is not None and latest.metadata.uid == environment.metadata.uid else environment
@@ -264,20 +253,19 @@ def _describe_targets(deps: Deps, environment: Environment) -> Sequence[str]:
 
 
 async def _compare_target(
-    deps: Deps, environment: Environment, effective: EffectiveEnvironment, row: TargetStatus
+    deps: Deps, environment: Environment, effective: EffectiveEnvironment, row: TargetStatus, stamp: str
 ) -> tuple[tuple[Difference, ...], Mapping[Ref, Mapping[str, Any]]]:
     """How the target differs from what was applied, and the live objects that were read for that."""
     promotion = deps.store.promotion(row.promotion_uid)
     if promotion is None:
         # The promotion was pruned, so its revisions are unknown.
         return (), {}
-    promotion = promotion_in(environment, promotion)
-    revisions = {c.helm_release: c.revision for c in promotion.status.components if c.revision}
-    applied = await deps.comparisons.applied(
-        row.promotion_uid, row.namespace, lambda: _recorded_manifests(deps, row.namespace, revisions)
+    expected = await deps.comparisons.applied(
+        stamp, row.namespace, lambda: read_expected(deps, environment, row, promotion)
     )
-    read = await _read_live(deps, row.namespace, applied)
-    differences = _differences(applied, read, effective, row.namespace)
+    read = await _read_live(deps, row.namespace, [obj.manifests[0] for obj in expected])
+    applied = closest_manifests(expected, lambda manifest: _differences([manifest], read, effective, row.namespace))
+    differences = _differences(tuple(applied), read, effective, row.namespace)
     return (*differences, *break_glass_writes(read.objects)), read.objects
 
 
@@ -298,5 +286,6 @@ async def _write_condition(deps: Deps, environment: Environment, problems: Seque
     status = environment.status.with_fields(conditions=conditions)
     environment = await write_status(deps, environment, status, guarded=True)
     if problems:
-        deps.events.emit(environment, Severity.WARNING, matches.reason, matches.message)
+        # The warning is the event about the finding, which is emitted only once.
+        deps.events.emit(environment, Severity.NORMAL, matches.reason, matches.message)
     return environment

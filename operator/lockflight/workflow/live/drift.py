@@ -8,7 +8,7 @@ from typing import Any, Final
 from lockflight.api import reasons
 from lockflight.api.change_records import FindingStatus
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Condition, condition, find, merge
+from lockflight.api.common import Condition, Tier, condition, find, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftRevert, DriftState, DriftStatus
 from lockflight.policy.changes.unauthorized import Finding, finding_of, finding_outcome, record_name
@@ -20,6 +20,7 @@ from lockflight.policy.terms.plan import PlanProblem, Ref
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import live_objects
+from lockflight.workflow.live.own_work import work_stamp
 from lockflight.workflow.live.revert_drift import open_record, revert_drift
 from lockflight.workflow.live.unauthorized import record_findings
 from lockflight.workflow.runtime.deps import Deps, DriftCheck
@@ -36,18 +37,23 @@ async def check_and_revert_drift(
     effective: EffectiveEnvironment,
     free: Sequence[TargetStatus],
     live: Mapping[tuple[str, str], Mapping[Ref, Mapping[str, Any]]],
+    stamps: Mapping[tuple[str, str], str] | None = None,
 ) -> Environment:
     """Check the targets in ``free`` that are due, write the result, and revert what the rules allow.
 
-    ``live`` has the objects that were just read, by namespace and application. Returns the environment as it was
-    written. Raises PortError if it could not be written.
+    ``live`` has the objects that were just read, by namespace and application, and ``stamps`` the work stamps from
+    before that. Returns the environment as it was written. Raises PortError if it could not be written.
     """
     if drift_mode(effective.spec) is DriftMode.OFF:
         return await _write_drift(deps, environment, (), enabled=False)
     for row in free:
         selected = environment.in_cluster_of(row)
         if _is_due(deps, selected, effective, row):
-            drift = await _find_drift(deps, selected, effective, row, live.get((row.namespace, row.application), {}))
+            place = row.namespace, row.application
+            drift = await _find_drift(deps, selected, effective, row, live.get(place, {}))
+            if stamps is not None and work_stamp(deps, environment, row) != stamps[place]:
+                # A promotion has started meanwhile. The target is checked after it.
+                continue
             deps.drift.record_check(
                 selected.target_key(row.application), DriftCheck(deps.clock.now(), row.promotion_uid, drift)
             )
@@ -164,11 +170,13 @@ async def _write_drift(
     status = environment.status.with_fields(drift=rows, conditions=conditions)
     digests = {(row.application, row.namespace): row.digest for row in environment.status.drift}
     environment = await write_status(deps, environment, status, guarded=True)
+    # From UAT on, the warning is the event about the finding, which is emitted only once.
+    severity = Severity.NORMAL if environment.spec.tier.rank >= Tier.UAT.rank else Severity.WARNING
     for row in rows:
         if row.digest is not None and row.digest != digests.get((row.application, row.namespace)):
             deps.events.emit(
                 environment,
-                Severity.WARNING,
+                severity,
                 reasons.DRIFTED,
                 f"{environment.describe_target(row)}: {_describe_drift(row)}",
             )
@@ -209,11 +217,12 @@ def _describe_drift(row: DriftStatus) -> str:
 
 
 async def record_differences(
-    deps: Deps, environment: Environment, application: str, differences: Sequence[Difference]
+    deps: Deps, environment: Environment, application: str, differences: Sequence[Difference], *, complete: bool = True
 ) -> None:
     """Record the current differences of a target as unauthorized changes.
 
-    A change that was undone and made again is a new finding. Raises PortError; call it again then.
+    A change that was undone and made again is a new finding. One that is not seen because the comparison was not
+    ``complete`` stays the same finding. Raises PortError; call it again then.
     """
     target = environment.target_key(application)
     recorded = deps.drift.findings(target)
@@ -222,11 +231,13 @@ async def record_differences(
         recorded = _recorded_findings(deps, environment, application)
     since = f"since {deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
     present = {finding: recorded.get(finding, since) for finding in map(finding_of, differences)}
-    deps.drift.record_findings(target, present)
+    last_check = deps.drift.last_check(target)
+    complete = complete and not (last_check is not None and isinstance(last_check.drift, PlanProblem))
+    deps.drift.record_findings(target, present if complete else {**recorded, **present})
     rows = [Finding(f.object, f.what, f.by, revision) for f, revision in present.items()]
     await record_findings(deps, environment, application, rows)
     row = environment.target_of(application)
-    if row is not None and was_compared(deps, environment, row):
+    if row is not None and complete and was_compared(deps, environment, row):
         await settle_findings(deps, environment, row, present)
 
 

@@ -35,10 +35,13 @@ from lockflight.workflow.runtime.status import write_status
 _MOST_APPLICATION_CHARACTERS: Final = 40
 
 
-async def record_findings(deps: Deps, environment: Environment, application: str, findings: Sequence[Finding]) -> None:
+async def record_findings(
+    deps: Deps, environment: Environment, application: str, findings: Sequence[Finding], *, warn: bool = True
+) -> None:
     """Add findings to the target's open record, or open one. Findings that are already recorded cost no request.
 
-    Findings in a closed record were reviewed and do not open another one. Raises PortError; call it again then.
+    Findings in a closed record were reviewed and do not open another one. Without ``warn``, another target's record
+    has the same findings, so there is no second warning. Raises PortError; call it again then.
     """
     if not findings or _is_recorded(deps, environment, application, findings):
         return
@@ -65,7 +68,7 @@ async def record_findings(deps: Deps, environment: Environment, application: str
             if record_has_findings(record, findings, deps.clock.now()):
                 return
             continue
-        await _add_findings(deps, environment, record, findings)
+        await _add_findings(deps, environment, record, findings, warn=warn)
         return
 
 
@@ -91,7 +94,7 @@ def _has_ended(change: ChangeRequest) -> bool:
 
 
 async def _add_findings(
-    deps: Deps, environment: Environment, record: ChangeRequest, findings: Sequence[Finding]
+    deps: Deps, environment: Environment, record: ChangeRequest, findings: Sequence[Finding], *, warn: bool
 ) -> None:
     """Raises ConflictError if the record was changed meanwhile."""
     rows = merge_findings(record.status.findings, findings, deps.clock.now())
@@ -100,9 +103,8 @@ async def _add_findings(
     new = rows[len(record.status.findings) :]
     await write_status(deps, record, record.status.with_fields(findings=rows), guarded=True)
     message = "; ".join(f"{row.object}: {row.what}{f' (by {row.changed_by})' if row.changed_by else ''}" for row in new)
-    deps.events.emit(
-        environment, Severity.WARNING, reasons.UNAUTHORIZED, f"{message}; see change {record.metadata.name}"
-    )
+    severity = Severity.WARNING if warn else Severity.NORMAL
+    deps.events.emit(environment, severity, reasons.UNAUTHORIZED, f"{message}; see change {record.metadata.name}")
 
 
 async def reconcile_guard_changes(deps: Deps, name: str) -> None:
@@ -152,10 +154,10 @@ async def _record_guard_changes(
         if current is None:
             continue
         seen_at = f"{deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
-        for row in current.status.targets:
-            if row.namespace == namespace.name:
-                finding = Finding(f"Namespace/{namespace.name}", str(change), change.by, seen_at)
-                await record_findings(deps, current, row.application, [finding])
+        finding = Finding(f"Namespace/{namespace.name}", str(change), change.by, seen_at)
+        running = sorted(row.application for row in current.status.targets if row.namespace == namespace.name)
+        for index, application in enumerate(running):
+            await record_findings(deps, current, application, [finding], warn=index == 0)
 
 
 async def reconcile_break_glass(deps: Deps, name: str) -> datetime | None:
@@ -193,8 +195,8 @@ async def _record_break_glass(deps: Deps, environment: Environment, namespace: s
     until = f"{session.until:%Y-%m-%dT%H:%M:%SZ}" if session.until else ""
     finding = Finding(f"Namespace/{namespace}", f"emergency access: {session}", session.by, until)
     running = {row.application for row in environment.status.targets if row.namespace == namespace}
-    for application in sorted(running) or [_application_of(environment, namespace)]:
-        await record_findings(deps, environment, application, [finding])
+    for index, application in enumerate(sorted(running) or [_application_of(environment, namespace)]):
+        await record_findings(deps, environment, application, [finding], warn=index == 0)
 
 
 def _application_of(environment: Environment, namespace: str) -> str:

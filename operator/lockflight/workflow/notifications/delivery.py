@@ -16,7 +16,7 @@ from typing import Final
 import structlog
 
 from lockflight.api import reasons
-from lockflight.api.auditrecord import AuditRecord, record_name
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -24,6 +24,7 @@ from lockflight.api.notifier import News, Notifier, NotifierStatus, ReadUpTo
 from lockflight.api.promotion import Promotion
 from lockflight.policy.approvals.required import same_person
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.unauthorized import repeats_alert
 from lockflight.policy.notifications.addresses import Address
 from lockflight.policy.notifications.message import Item, Message
 from lockflight.policy.notifications.news import HOLDING, news_item, with_held_releases
@@ -259,10 +260,19 @@ class Delivery:
             record = await self.deps.hub.get(
                 AuditRecord.__name__, self.deps.options.root_namespace, record_name(stack, sequence)
             )
-            self._items[key] = news_item(record.spec) if isinstance(record, AuditRecord) else None
+            self._items[key] = self._news(record.spec) if isinstance(record, AuditRecord) else None
             while len(self._items) > _MOST_KEPT:
                 self._items.popitem(last=False)
         return self._items[key]
+
+    def _news(self, record: AuditRecordSpec) -> Item | None:
+        """The news in a record. Each changed field of an object has a record, but only the first is news."""
+        subject, index = record.subject, record.facts.get("index")
+        if record.action is AuditAction.UNAUTHORIZED and isinstance(index, int):
+            changes = tuple(self.deps.store.list(ChangeRequest, subject.namespace))
+            if any(c.metadata.uid == subject.uid and repeats_alert(c, index, changes) for c in changes):
+                return None
+        return news_item(record)
 
     def _without_stale(
         self, notifier: Notifier, unreported: Unreported, state: NotifierStatus, now: datetime

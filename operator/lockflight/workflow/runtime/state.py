@@ -15,6 +15,7 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.rbac import Holding
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.changes.unauthorized import Finding
+from lockflight.policy.live.expected import ExpectedObject
 from lockflight.policy.live.manifest_comparison import Difference, Drift
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import PlanProblem, Ref
@@ -146,21 +147,24 @@ class Comparisons:
     """The regular comparison: what it compares live objects with, and which namespaces it takes out of turn."""
 
     def __init__(self) -> None:
-        self._applied: MutableMapping[tuple[str, str], tuple[Mapping[str, Any], ...]] = PackedCache(_MAX_APPLIED_BYTES)
+        self._applied: MutableMapping[tuple[str, str], tuple[ExpectedObject, ...]] = PackedCache(_MAX_APPLIED_BYTES)
         self._urgent: dict[str, TargetNamespace] = {}
         self.requested = asyncio.Event()
 
     async def applied(
-        self, promotion_uid: str, namespace: str, read: Callable[[], Awaitable[tuple[Mapping[str, Any], ...]]]
-    ) -> tuple[Mapping[str, Any], ...]:
-        """The objects that a promotion applied; ``read`` is called if they are not known."""
+        self, promotion_uid: str, namespace: str, read: Callable[[], Awaitable[tuple[ExpectedObject, ...]]]
+    ) -> tuple[ExpectedObject, ...]:
+        """The objects that Lockflight left in a target; ``read`` is called if they are not known.
+
+        ``promotion_uid`` may be any text that changes with them.
+        """
         objects = self._applied.get((promotion_uid, namespace))
         if objects is None:
             objects = self._applied[promotion_uid, namespace] = await read()
         return objects
 
     def keep_only(self, running: Collection[tuple[str, str]]) -> None:
-        """Forget the objects of deployments that were replaced. ``running`` has promotion UIDs and namespaces."""
+        """Forget the objects of deployments that were replaced. ``running`` has the keys of ``applied``."""
         for key in [key for key in self._applied if key not in running]:
             del self._applied[key]
 

@@ -1,0 +1,102 @@
+"""What Lockflight itself has done in a target, so that a comparison never reports it as somebody else's."""
+
+import asyncio
+from collections.abc import Sequence
+
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.promotion import Action, Promotion
+from lockflight.policy.environments.targets import (
+    execution_order,
+    installed_components,
+    removal_has_begun,
+    unfinished_replacements,
+)
+from lockflight.policy.environments.waves import promotion_in, promotions_in
+from lockflight.policy.live.expected import ExpectedObject, HelmAction, expected_after
+from lockflight.policy.live.manifest_comparison import affects_pods
+from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.plans.immutable import kind_and_name
+from lockflight.policy.terms.plan import HelmStatus
+from lockflight.ports.errors import RefusedError
+from lockflight.workflow.gather.live_objects import promotions_revising, read_application_revisions
+from lockflight.workflow.gather.related_applications import running_targets
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index, target_value
+
+_COMPLETED = (HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED)
+
+
+def work_stamp(deps: Deps, environment: Environment, target: TargetStatus) -> str | None:
+    """A text that changes whenever Lockflight changes the target; None while it is doing so.
+
+    What was read from the target only counts if the stamp is the same before and after.
+    """
+    if deps.executions.is_reserved(target.namespace, target.application):
+        return None
+    # The status follows a deployment about a second later.
+    place = (target.namespace, target.application, target.promotion_uid)
+    if all((t.namespace, t.application, t.promotion_uid) != place for t in running_targets(deps, environment)):
+        return None
+    promotions = _started_promotions(deps, environment.in_cluster_of(target), target)
+    if removal_has_begun(target, promotions, environment.metadata.name) or any(map(_is_interrupted, promotions)):
+        return None
+    last = [(p.metadata.uid, [(c.state, c.numbers) for c in p.status.components]) for p in promotions[-1:]]
+    return f"{target.promotion_uid} {last} {[each.revision for each in target.revisions]}"
+
+
+def _started_promotions(deps: Deps, environment: Environment, target: TargetStatus) -> Sequence[Promotion]:
+    """The promotions that have begun to change the target, in that order."""
+    meta = environment.metadata
+    place = target_value(target.application, meta.name)
+    # The first index lacks promotions whose Release was deleted.
+    found = (
+        *deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, place),
+        *promotions_revising(deps, meta.namespace, meta.name, (each.helm_release for each in target.revisions)),
+    )
+    own = list({p.metadata.uid: p for p in found if p.status.execution is not None}.values())
+    return sorted((p for p in promotions_in(environment, own) if _has_begun(p)), key=execution_order)
+
+
+def _has_begun(promotion: Promotion) -> bool:
+    return promotion.spec.action is Action.REMOVE or any(c.numbers or c.replaced for c in promotion.status.components)
+
+
+def _is_interrupted(promotion: Promotion) -> bool:
+    """Whether it stopped halfway and will be resumed, as after a restart. Waiting for an external step is not that."""
+    status = promotion.status
+    is_executing = status.phase is not None and status.phase.executing
+    return is_executing and all(step.state != "Authorized" for step in status.steps)
+
+
+async def read_expected(
+    deps: Deps, environment: Environment, target: TargetStatus, promotion: Promotion
+) -> tuple[ExpectedObject, ...]:
+    """The objects that ``promotion``, which runs in the target, and all later ones have left. Raises PortError."""
+    promotion = promotion_in(environment, promotion)
+    components = [c for c in installed_components(promotion) if c.revision or c.numbers]
+    started = _started_promotions(deps, environment, target)
+    later = [p for p in started if execution_order(p) > execution_order(promotion)]
+    histories = {c.helm_release: [(c.revision, True)] for c in components}
+    if later or any(c.state != "Deployed" for c in components):
+        revisions = await read_application_revisions(deps, environment, target.application, target.release)
+        for component in components:
+            name, first = component.helm_release, min(filter(None, (component.revision, *component.numbers)))
+            own = (r for r in revisions if r.helm_release == name and r.revision >= first and r.promotion_uid)
+            histories[name] = sorted((r.revision, r.status in _COMPLETED) for r in own) or [(first, True)]
+    replaced = unfinished_replacements(started)
+    expected: list[ExpectedObject] = []
+    for name, history in histories.items():
+        actions = await asyncio.gather(*(_read_action(deps, target.namespace, name, *each) for each in history))
+        objects = expected_after(actions, target.namespace)
+        expected += (obj for obj in objects if kind_and_name(obj.manifests[0]) not in replaced.get(name, ()))
+    return tuple(expected)
+
+
+async def _read_action(deps: Deps, namespace: str, helm_release: str, revision: int, completed: bool) -> HelmAction:  # noqa: FBT001
+    recorded = await deps.helm.recorded(namespace, helm_release, revision)
+    if recorded is None:
+        msg = f"Helm's record is missing or unreadable: {helm_release} {revision} in {namespace}"
+        raise RefusedError(msg)
+    applied = [obj for obj in recorded.applied if affects_pods(obj)]
+    hooks, objects = [obj for obj in applied if is_hook(obj)], [obj for obj in applied if not is_hook(obj)]
+    return HelmAction(objects, hooks, recorded.uncertain_hooks, completed)
