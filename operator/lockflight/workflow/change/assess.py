@@ -16,6 +16,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.policy.changes import risk as policy
+from lockflight.policy.changes.decision import ACTIVITY_RECHECK_INTERVAL, check_activity
 from lockflight.policy.changes.risk import (
     Facts,
     Risk,
@@ -491,7 +492,7 @@ def _strings_in(values: Mapping[str, Any] | None) -> Iterator[str]:
 # Activities: changes that are carried out by people or other tools, without a release.
 
 
-RECHECK_INTERVAL: Final = timedelta(minutes=1)
+RECHECK_INTERVAL: Final = ACTIVITY_RECHECK_INTERVAL
 """For approved changes: no event reports that an approver lost the permission or that a review was completed."""
 
 
@@ -514,17 +515,10 @@ async def activity_verdict(deps: Deps, change: ChangeRequest, targets: Sequence[
 
     A positive verdict also needs a successful self-test of the admission policies that protect approvals.
     """
-    verdict = check_authorized(change.status, targets, now, policy.ACTIVITY_GATES)
-    if verdict.open:
+    if check_authorized(change.status, targets, now, policy.ACTIVITY_GATES).open:
         admission = await selftest.check_change(deps, change)
-        verdict_without_admission = check_authorized(
-            change.status, [replace(s, admission=admission) for s in targets], now, (reasons.ADMISSION,)
-        )
-        verdict = verdict if verdict_without_admission.open else verdict_without_admission
-    if not verdict.open and verdict.reason == reasons.NOT_AUTHORIZED:
-        return verdict
-    next_check = now + RECHECK_INTERVAL
-    return replace(verdict, retry_at=min(next_check, verdict.retry_at) if verdict.retry_at else next_check)
+        targets = [replace(s, admission=admission) for s in targets]
+    return check_activity(change, targets, now)
 
 
 async def activity_targets(

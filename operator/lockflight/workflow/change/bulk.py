@@ -7,9 +7,7 @@ from datetime import datetime, timedelta
 from itertools import chain
 from typing import Final
 
-from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, Conflict
-from lockflight.api.common import find
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -18,22 +16,15 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes import bulk
 from lockflight.policy.changes.bulk import BulkTarget, schedule_conflicts
-from lockflight.policy.changes.change import change_status
+from lockflight.policy.changes.decision import ChangeInputs, decide_change
 from lockflight.policy.changes.override import freezes_to_override
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import PlanProblem
-from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
-from lockflight.workflow.change.assess import Assessment, add_field_changes
+from lockflight.workflow.change.assess import Assessment
 from lockflight.workflow.change.assess import assess as assess_target
-from lockflight.workflow.change.reconcile import (
-    AFTER_USE,
-    change_is_finished,
-    plans_of,
-    scheduled_changes,
-    write_unless_used,
-)
+from lockflight.workflow.change.gather import scheduled_changes, with_plans
+from lockflight.workflow.change.reconcile import change_is_finished, write_change
 from lockflight.workflow.gather.rule_objects import ask_rights, critical_date_freezes
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.deps import Deps
@@ -59,62 +50,48 @@ async def reconcile(deps: Deps, change: ChangeRequest) -> datetime | None:
         if await trail.has_unsealed_entries(deps, change):
             await trail.seal_change(deps, change)
         return None
-    root, now = deps.options.root_namespace, deps.clock.now()
-    bulk_change, targets = (
-        bulk.with_all_targets(change),
-        tuple(_find_objects(deps, target) for target in bulk.bulk_targets(change)),
-    )
-    effective_environments = {row.target.name: row.effective for row in targets if row.effective is not None}
-    stacks = tuple(dict.fromkeys(row.target.stack for row in targets))
+    decision = decide_change(await gather_bulk_change(deps, change), deps.clock.now())
+    retry_at = await write_change(deps, change, decision)
+    # No event reports that an approver lost the permission, so check every minute.
+    recheck_at = deps.clock.now() + RECHECK_INTERVAL if decision.status.phase in _APPROVED else None
+    return min(filter(None, (retry_at, recheck_at)), default=None)
+
+
+async def gather_bulk_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
+    """Read everything that ``decide_change`` needs, from all stacks of the change. Raises PortError."""
+    root, bulk_change = deps.options.root_namespace, bulk.with_all_targets(change)
+    targets = tuple(_find_objects(deps, target) for target in bulk.bulk_targets(change))
+    effective = {row.target.name: row.effective for row in targets if row.effective is not None}
     releases = {row.release.metadata.uid: row.release for row in targets if row.release is not None}
     everybody = bulk.combined_release(change, releases.values())
+
     assessed = await _assess_targets(deps, bulk_change, targets)
-    plans, problems = plans_of(bulk_change, everybody, assessed, effective_environments)
-    plans = await add_field_changes(deps, bulk_change, plans, assessed)
-    problems = (*_wrong_namespace(change, root), *_missing_releases(targets), *problems)
-    digest = change_digest(plans) if plans and not problems else None
-    conflicts = tuple(chain.from_iterable(_conflicts(deps, change, stack) for stack in stacks))[:64]
-    new_status = bulk_change.status.with_fields(plans=plans, plan_digest=digest, conflicts=conflicts)
-    bulk_change = bulk_change.with_fields(status=new_status)
-    delegations = tuple(deps.store.list(Delegation, root))
-    ballot = change_approvals(
+    planned, problems = await with_plans(
+        deps,
         bulk_change,
-        (),
-        tuple(effective_environments.values()),
-        release=everybody,
-        plan_digest=digest,
-        delegations=delegations,
-    )
-    rights = await ask_rights(deps, ballot.questions(deps.options.persons), fresh=False)
-    verdict = change_status(
-        bulk_change,
-        effective_environments,
         everybody,
-        deps.store.by_index(
-            Promotion,
-            Index.PROMOTIONS_UNDER,
-            None,
-            bulk.qualified_name(change.metadata.namespace, change.metadata.name),
-        ),
-        problems,
-        rights,
-        now,
-        None,
-        delegations,
-        _overridden_freezes(deps, change, targets, now),
+        assessed,
+        effective,
+        (*_wrong_namespace(change, root), *_missing_releases(targets)),
     )
-    before, after = (find(status.conditions, reasons.APPROVED) for status in (change.status, verdict.status))
-    written = await write_unless_used(deps, change, verdict.status)
-    if written is None:
-        return deps.clock.now() + AFTER_USE
-    await trail.seal_change(deps, written)
-    if after is not None and (before is None or before.status != after.status):
-        ended = verdict.status.phase is not None and verdict.status.phase.ended
-        deps.events.emit(change, Severity.WARNING if ended else Severity.NORMAL, after.reason, after.message)
-    times = [verdict.retry_at, now + deps.options.plan_retry if problems and not change_is_finished(written) else None]
-    # No event reports that an approver lost the permission, so check every minute.
-    times.append(now + RECHECK_INTERVAL if written.status.phase in _APPROVED else None)
-    return min((time for time in times if time is not None), default=None)
+    stacks = dict.fromkeys(row.target.stack for row in targets)
+    conflicts = tuple(chain.from_iterable(_conflicts(deps, change, stack) for stack in stacks))[:64]
+
+    delegations, digest = tuple(deps.store.list(Delegation, root)), planned.status.plan_digest
+    ballot = change_approvals(
+        planned, (), tuple(effective.values()), release=everybody, plan_digest=digest, delegations=delegations
+    )
+    name = bulk.qualified_name(change.metadata.namespace, change.metadata.name)
+    return ChangeInputs(
+        change=planned.with_fields(status=planned.status.with_fields(conflicts=conflicts)),
+        release=everybody,
+        environments=effective,
+        promotions=deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER, None, name),
+        problems=problems,
+        rights=await ask_rights(deps, ballot.questions(deps.options.persons), fresh=False),
+        delegations=delegations,
+        overridden_freezes=_overridden_freezes(deps, change, targets, deps.clock.now()),
+    )
 
 
 def _find_objects(deps: Deps, target: BulkTarget) -> _BulkTargetObjects:

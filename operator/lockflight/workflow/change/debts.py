@@ -51,7 +51,7 @@ async def settle_debts(
     )
     passed_debts, next_check = await _debts_with_open_gates(deps, change_with_debts, now)
     return (
-        emergency.settle_debts(change_with_debts, rules, release, ratification, passed_debts, now),
+        emergency.settle_debts(change_with_debts, rules, release, ratification, passed_debts, now, rights.persons),
         ratification,
         next_check,
     )

@@ -1,0 +1,383 @@
+"""Gather what the status of a change depends on: its plans, its surroundings, and the rights of its approvers."""
+
+import asyncio
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+from functools import cache, partial
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import (
+    ChangePhase,
+    ChangePlan,
+    ChangeRequest,
+    FreezeInSchedule,
+)
+from lockflight.api.common import ChangeType, Ref
+from lockflight.api.delegation import Delegation
+from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.policy.approvals.decisions import change_approvals, pattern_approvals
+from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
+from lockflight.policy.calendar.windows import Target
+from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
+from lockflight.policy.changes.decision import ChangeInputs
+from lockflight.policy.changes.override import change_is_exempt, freezes_to_override
+from lockflight.policy.changes.risk import used_environments
+from lockflight.policy.changes.standard import check_pattern as judge_standard_change
+from lockflight.policy.environments.settings import lower_environments_not_passed, unreachable_because
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.digests import change_digest
+from lockflight.policy.terms.plan import PlanProblem
+from lockflight.policy.terms.verdicts import Verdict, passed, waiting
+from lockflight.workflow.change import assess as activities
+from lockflight.workflow.change.assess import Assessment as EnvironmentAssessment
+from lockflight.workflow.change.assess import add_field_changes
+from lockflight.workflow.change.assess import assess as assess_target
+from lockflight.workflow.change.authorized import hypothetical_promotion
+from lockflight.workflow.change.debts import settle_debts
+from lockflight.workflow.gather import gatherer, rule_objects, selftest
+from lockflight.workflow.gather.rule_objects import ask_rights, calendar_of, critical_date_freezes
+from lockflight.workflow.gather.snapshot import bulk_changes, effective_environment
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+
+
+async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
+    """Read everything that ``decide_change`` needs. Raises PortError."""
+    stack, root, now = change.metadata.namespace, deps.options.root_namespace, deps.clock.now()
+    release = deps.store.get(Release, stack, change.spec.release) if change.spec.release else None
+    environments = {
+        name: environment
+        for name in change.spec.environments
+        if (environment := deps.store.get(Environment, stack, name)) is not None
+    }
+    effective = {name: effective_environment(deps, environment) for name, environment in environments.items()}
+    promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER, stack, change.metadata.name)
+
+    being_removed = _environments_being_removed(change, promotions)
+    to_assess = {name: environment for name, environment in environments.items() if name not in being_removed}
+    assessed = await _assess_environments(deps, change, release, to_assess, effective)
+    planned, problems = await with_plans(
+        deps, change, release, assessed, effective, unreachable_environments(deps, change, release), being_removed
+    )
+    planned = _with_surroundings(deps, planned, release, effective, now)
+
+    delegations = tuple(d for namespace in dict.fromkeys((root, stack)) for d in deps.store.list(Delegation, namespace))
+    with_used = {**effective, **_environments_of_uses(deps, change)}
+    digest = planned.status.plan_digest
+    ballot = change_approvals(
+        change, (), tuple(with_used.values()), release=release, plan_digest=digest, delegations=delegations
+    )
+    # Other tools act on the condition of an activity without checking again, so use fresh permissions.
+    rights = await ask_rights(deps, ballot.questions(deps.options.persons), fresh=change.spec.activity is not None)
+    debts, ratification, next_debt_check = await settle_debts(deps, planned, with_used, release, ballot, rights)
+    listed = deps.store.list_cached(FreezeWindow, root, stack)
+    freezes = (*listed, *critical_date_freezes(deps, stack, effective.values(), now))
+    return ChangeInputs(
+        change=planned.with_fields(status=planned.status.with_fields(debts=debts)),
+        release=release,
+        environments=effective,
+        promotions=promotions,
+        problems=problems,
+        rights=rights,
+        delegations=delegations,
+        overridden_freezes=freezes_to_override(change, freezes),
+        calendars=tuple((e, c) for e in effective.values() if (c := calendar_of(deps, stack, e)) is not None),
+        pattern=await _evaluate_standard_change(deps, planned, assessed, effective),
+        ratification=ratification,
+        next_debt_check=next_debt_check,
+        targets=await gather_targets(deps, change),
+    )
+
+
+async def with_plans(
+    deps: Deps,
+    change: ChangeRequest,
+    release: Release | None,
+    assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+    other_problems: Sequence[str],
+    kept_environments: Collection[str] = (),
+) -> tuple[ChangeRequest, tuple[str, ...]]:
+    """The change with its current plans in the status, and why some cannot be made."""
+    plans, problems = plans_of(change, release, assessed, effective_environments, kept_environments)
+    plans = await add_field_changes(deps, change, plans, assessed)
+    problems = (*other_problems, *problems)
+    digest = change_digest(plans) if plans and not problems else None
+    return change.with_fields(status=change.status.with_fields(plans=plans, plan_digest=digest)), problems
+
+
+def _with_surroundings(
+    deps: Deps,
+    change: ChangeRequest,
+    release: Release | None,
+    effective_environments: Mapping[str, EffectiveEnvironment],
+    now: datetime,
+) -> ChangeRequest:
+    """The change with its conflicts, the freezes in its schedule, and the environments that it has not passed."""
+    missed: Sequence[str] = ()
+    if release is not None and not change.spec.removes:
+        environments = tuple(deps.store.list(Environment, change.metadata.namespace))
+        missed = lower_environments_not_passed(release, change.spec.environments, environments)
+    targets = _targets_with_freezes(deps, change, release, effective_environments)
+    status = change.status.with_fields(
+        not_passed=", ".join(missed)[:1024] or None,
+        freezes=_freezes_in_schedule(change, effective_environments, targets),
+        **_conflicts(deps, change, effective_environments, targets, now),
+    )
+    return change.with_fields(status=status)
+
+
+async def gather_targets(deps: Deps, change: ChangeRequest) -> tuple[Snapshot, ...] | None:
+    """The input of the gates in each target; None if the change has neither a release nor an activity."""
+    spec = change.spec
+    # Activities have no release. The name only identifies the hypothetical promotion; see policy.changes.risk.
+    release = Ref(name=spec.release or change.metadata.name)
+    promotions = [hypothetical_promotion(change, release, name) for name in spec.environments]
+    if spec.activity is not None:
+        targets = [await activities.activity_targets(deps, change, spec.activity, each) for each in promotions]
+        # All environments must exist before the activity may begin.
+        return tuple(snapshot for snapshots in targets for snapshot in snapshots) if all(targets) else ()
+    if spec.release_ref is None:
+        return None
+    snapshots = [await gatherer.snapshot_without_helm(deps, promotion) for promotion in promotions]
+    return tuple(snapshot for snapshot in snapshots if snapshot.effective is not None)
+
+
+async def with_self_test(deps: Deps, inputs: ChangeInputs) -> ChangeInputs:
+    """The inputs with the result of the self-test of the admission policies that protect approvals."""
+    admission = await selftest.check_change(deps, inputs.change)
+    return replace(inputs, targets=[replace(s, admission=admission) for s in inputs.targets or ()], self_tested=True)
+
+
+def unreachable_environments(deps: Deps, change: ChangeRequest, release: Release | None) -> tuple[str, ...]:
+    """Problems for environments that the release can never reach, so that nobody is asked to approve them."""
+    if change.spec.unauthorized is not None or release is None or change.spec.removes:
+        return ()
+    stack = change.metadata.namespace
+    environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
+
+    @cache
+    def effective(name: str) -> EffectiveEnvironment | None:
+        return effective_environment(deps, environments[name]) if name in environments else None
+
+    passed_environments = {row.name for row in release.status.environments}
+    # Emergencies may skip environments, and hotfixes take a shorter path.
+    in_order = change.spec.type is not ChangeType.EMERGENCY and change.spec.hotfix is None
+    unreachable = [
+        (name, problem)
+        for name in change.spec.environments
+        if name not in used_environments(change)
+        and (problem := unreachable_because(name, effective, passed_environments, in_order=in_order)) is not None
+    ]
+    allowed = ", ".join(sorted(environments)) or "none yet"
+    return tuple(
+        f"spec.environments names {name}, which no release can reach: {problem} (environments of {stack}: {allowed})"
+        for name, problem in unreachable
+    )
+
+
+_Targets = Sequence[tuple[Target, Sequence[FreezeWindow]]]
+
+
+def _conflicts(
+    deps: Deps,
+    change: ChangeRequest,
+    effective_environments: Mapping[str, EffectiveEnvironment],
+    targets: _Targets,
+    now: datetime,
+) -> dict[str, object]:
+    """Changes that are scheduled for the same target at the same time, and the next free slot.
+
+    Once the change was used, both stay as they were.
+    """
+    schedule = change.spec.schedule
+    if schedule is None:
+        return {"conflicts": (), "next_free_slot": None}
+    if change.status.used_by or change.status.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW):
+        # What was scheduled later is no conflict for a change that was carried out before.
+        return {}
+    scheduled, applications = scheduled_changes(deps, change.metadata.namespace)
+    conflicts = schedule_conflicts(change, scheduled, applications)[:64]
+    frozen = partial(frozen_periods, targets=targets, exempts=partial(_is_exempt, change, effective_environments))
+    slot = next_free_slot(change, scheduled, applications, now, frozen) if conflicts else None
+    # Once the schedule has begun, the next slot would move with the clock.
+    slot_is_current = schedule.start <= now and conflicts == change.status.conflicts
+    return {"conflicts": conflicts, "next_free_slot": change.status.next_free_slot if slot_is_current else slot}
+
+
+def _targets_with_freezes(
+    deps: Deps,
+    change: ChangeRequest,
+    release: Release | None,
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> _Targets:
+    """What a scheduled change affects, each with the freezes that may apply; empty once the change was used."""
+    schedule, stack = change.spec.schedule, change.metadata.namespace
+    if schedule is None or change.status.used_by:
+        return ()
+    listed = deps.store.list_cached(FreezeWindow, deps.options.root_namespace, stack)
+    activity = change.spec.activity
+    applications = activity.applications if activity else (release.spec.application,) if release else ()
+    targets = []
+    for name, environment in effective_environments.items():
+        freezes = (*listed, *critical_date_freezes(deps, stack, [environment], schedule.start))
+        rows = applications or tuple(sorted(deps.store.applications(stack))) or ("",)
+        targets += [(Target(name, environment.spec.tier, application), freezes) for application in rows]
+    return targets
+
+
+def _freezes_in_schedule(
+    change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment], targets: _Targets
+) -> tuple[FreezeInSchedule, ...]:
+    """The freezes that will hold the change during its schedule. Once it was used, they stay as they were."""
+    if change.spec.schedule is None or change.status.used_by:
+        return change.status.freezes if change.spec.schedule is not None else ()
+    return freezes_in_schedule(change, targets, partial(_is_exempt, change, effective_environments))[:64]
+
+
+def _is_exempt(
+    change: ChangeRequest,
+    effective_environments: Mapping[str, EffectiveEnvironment],
+    target: Target,
+    freeze: FreezeWindow,
+) -> bool:
+    return change_is_exempt(change, effective_environments[target.environment], freeze)
+
+
+def scheduled_changes(deps: Deps, stack: str) -> tuple[tuple[ChangeRequest, ...], dict[str, str]]:
+    """The changes of a stack that have a schedule, and the applications of their releases."""
+    scheduled = deps.store.by_index(ChangeRequest, Index.CHANGES_SCHEDULED, stack, "")
+    changes = (*scheduled, *(own_part for _, own_part in bulk_changes(deps, stack)))
+    # The application of a release never changes.
+    with deps.store.without_tracking():
+        releases = [deps.store.get(Release, stack, change.spec.release) for change in changes if change.spec.release]
+    return changes, {r.metadata.name: r.spec.application for r in releases if r is not None}
+
+
+def _environments_of_uses(deps: Deps, change: ChangeRequest) -> dict[str, EffectiveEnvironment]:
+    """The environments in which it was used, even if its spec no longer names them: their rules apply to its debts."""
+    stack, names = change.metadata.namespace, dict.fromkeys(use.environment for use in change.status.used_by)
+    environments = {name: deps.store.get(Environment, stack, name) for name in names}
+    return {name: effective_environment(deps, e) for name, e in environments.items() if e is not None}
+
+
+async def _assess_environments(
+    deps: Deps,
+    change: ChangeRequest,
+    release: Release | None,
+    environments: Mapping[str, Environment],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> Mapping[str, EnvironmentAssessment | PlanProblem]:
+    """The assessment of each existing environment, except those in which the change is finished."""
+    finished_environments = {use.environment for use in change.status.used_by if use.finished}
+    names = [name for name in environments if name not in finished_environments]
+    if release is None:
+        return {}
+    own_promotions = {use.promotion_uid for use in change.status.used_by}
+    removes = change.spec.removes
+    assessments = await asyncio.gather(
+        *(
+            assess_target(deps, release, environments[n], effective_environments[n], own_promotions, removes=removes)
+            for n in names
+        )
+    )
+    return dict(zip(names, assessments, strict=True))
+
+
+def plans_of(
+    change: ChangeRequest,
+    release: Release | None,
+    assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+    kept_environments: Collection[str] = (),
+) -> tuple[tuple[ChangePlan, ...], tuple[str, ...]]:
+    """The plan for each environment, and the problems. Plans for environments in ``kept_environments`` are kept."""
+    if change.spec.unauthorized is not None:
+        return (), ()
+    if change.spec.activity is not None:
+        return activities.activity_plans(change, change.spec.activity, effective_environments)
+    if release is None:
+        return (), (f"release {change.spec.release} does not exist in {change.metadata.namespace}",)
+    problems: list[str] = []
+    order = change.spec.environments
+    kept_names = {*(use.environment for use in change.status.used_by if use.finished), *kept_environments}
+    # Keep the approved plan of what has been applied.
+    plans = [plan for plan in change.status.plans if plan.environment in kept_names and plan.environment in order]
+    for name, answer in assessed.items():
+        if isinstance(answer, PlanProblem):
+            problems.append(f"{name}: {answer.message}")
+        elif name not in kept_names:
+            plans.append(
+                _plan_for_environment(
+                    change, answer, controlled=effective_environments[name].spec.change_control is not None
+                )
+            )
+    return tuple(sorted(plans, key=lambda plan: order.index(plan.environment))), tuple(problems)
+
+
+def _environments_being_removed(change: ChangeRequest, promotions: Iterable[Promotion]) -> frozenset[str]:
+    """Environments in which it is removing the release, or has done so: there is nothing left to plan."""
+    return frozenset(
+        p.spec.environment_ref.name
+        for p in promotions
+        if p.spec.action is Action.REMOVE
+        and p.status.phase is not None
+        and (p.status.phase.executing or p.status.phase is Phase.SUCCEEDED)
+        and any(use.promotion_uid == p.metadata.uid for use in change.status.used_by)
+    )
+
+
+def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessment, *, controlled: bool) -> ChangePlan:
+    """The plan of one environment. Once the change is in use there, base and risk are kept."""
+    row = ChangePlan(environment=assessment.environment, digest=assessment.plan.digest, summary=assessment.summary)
+    before = next((plan for plan in change.status.plans if plan.environment == assessment.environment), None)
+    if before is not None and assessment.environment in used_environments(change) and not change.spec.removes:
+        kept_fields = {"base": before.base, "risk": before.risk, "risk_reasons": before.risk_reasons}
+        return row.with_fields(**kept_fields, summary=before.summary, immutable=before.immutable)
+    row = row.with_fields(immutable=assessment.immutable)
+    if not controlled:
+        return row.with_fields(base=assessment.base)
+    reasons_ = tuple(text[:512] for text in assessment.risk.reasons[:16])
+    return row.with_fields(base=assessment.base, risk=assessment.risk.level, risk_reasons=reasons_)
+
+
+async def _evaluate_standard_change(
+    deps: Deps,
+    change: ChangeRequest,
+    assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> Verdict | None:
+    """Whether its StandardChange permits it in all environments; None for other types of change.
+
+    Environments in which it was already used are not checked again.
+    """
+    if change.spec.type is not ChangeType.STANDARD:
+        return None
+    standard, ref = rule_objects.standard_change_of(deps, change), change.spec.standard_change_ref
+    if standard is None:
+        message = f"standard change {ref.name if ref else '?'} does not exist: create it, or raise a normal change"
+        return waiting(reasons.STANDARD_CHANGE_MISSING, message)
+    own_promotion = max((use.promotion_uid for use in change.status.used_by), default="")
+    verdicts = []
+    for name in change.spec.environments:
+        control, assessment = (
+            effective_environments[name].spec.change_control if name in effective_environments else None,
+            assessed.get(name),
+        )
+        if control is None or control.standard is None:
+            verdicts.append(waiting(reasons.CHANGE_TYPE_NOT_ALLOWED, f"{name} does not accept standard changes"))
+        elif isinstance(assessment, EnvironmentAssessment) and name not in used_environments(change):
+            uses, now = rule_objects.untracked_uses_of(deps, standard), deps.clock.now()
+            rule = control.standard
+            ballot = pattern_approvals(standard, rule.catalog, change.metadata.namespace, effective_environments[name])
+            count = ballot.count(await ask_rights(deps, ballot.questions(), fresh=False))
+            verdicts += [
+                judge_standard_change(standard, rule, count, uses, target, now, asking=own_promotion)
+                for target in assessment.targets
+            ]
+    closed = [verdict for verdict in verdicts if not verdict.open]
+    return closed[0] if closed else max(verdicts, key=lambda v: v.message, default=passed("already used"))
