@@ -15,6 +15,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import reviews
+from lockflight.policy.approvals.required import barred_from_reviewing, editors_of
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.changes.emergency import describe_debt, open_debts, owes_ratification
@@ -23,7 +24,8 @@ from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
+from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import format_utc
 
 Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange
@@ -101,7 +103,11 @@ def _obstacles(change: ChangeRequest) -> Iterator[str]:
 
 
 def review_requests(
-    change: ChangeRequest, release: Release | None, effective: Sequence[EffectiveEnvironment], now: datetime
+    change: ChangeRequest,
+    release: Release | None,
+    effective: Sequence[EffectiveEnvironment],
+    now: datetime,
+    persons: Persons = BUILT_IN,
 ) -> Iterator[Item]:
     """The review that a change needs after it was carried out, and what an emergency has skipped.
 
@@ -110,7 +116,7 @@ def review_requests(
     meta, status = change.metadata, change.status
     owed = [row for row in open_debts(change) if row.gate != RATIFICATION]
     if status.phase is not ChangePhase.REVIEW or (
-        not owed and reviews(change, release).evaluate_entries(ASSUMED_RIGHTS)[0]
+        not owed and reviews(change, release).evaluate_entries(AssumedRights(persons=persons))[0]
     ):
         return
     due = min((row.due_by for row in owed), default=None)
@@ -137,6 +143,7 @@ def review_requests(
         command=f"lockflight -n {meta.namespace} change review {meta.name} --role {role} …",
         role=role,
         due=due,
+        not_for=frozenset(barred_from_reviewing(change, release)),
         remind_from=due or waiting_since + REMINDER,
         environments=environments_of(change),
     )
@@ -154,7 +161,7 @@ def reviewing_role(effective: Iterable[EffectiveEnvironment]) -> str | None:
 
 
 def sign_off_requests(
-    promotion: Promotion, effective: EffectiveEnvironment | None, release: Release | None
+    promotion: Promotion, effective: EffectiveEnvironment | None, release: Release | None, persons: Persons = BUILT_IN
 ) -> Iterator[Item]:
     """The sign-offs and reported results that a promotion is waiting for."""
     meta, status = promotion.metadata, promotion.status
@@ -164,7 +171,7 @@ def sign_off_requests(
     )
     waiting_since = status.verified_at or status.deployed_at or meta.creation_timestamp or _LONG_AGO
     if effective is not None:
-        for request in asked_to_sign_off(promotion, effective, release):
+        for request in asked_to_sign_off(promotion, effective, release, persons):
             yield Item(
                 id=item_id(meta.uid, request.role, plan, "sign off"),
                 type="promotion.signOffRequested",
@@ -222,6 +229,7 @@ def rule_requests(rule: Rule) -> Iterator[Item]:
             page=("cab",),
             command=f"lockflight -n {meta.namespace} rule approve {name} --role {role}",
             role=role,
+            not_for=frozenset(editors_of(meta, "the rule")),
             environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
         )
 

@@ -22,7 +22,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.notifier import News, Notifier, NotifierStatus, ReadUpTo
 from lockflight.api.promotion import Promotion
-from lockflight.policy.approvals.required import same_person
+from lockflight.policy.approvals.required import is_among
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.unauthorized import repeats_alert
 from lockflight.policy.notifications.addresses import Address
@@ -296,14 +296,14 @@ class Delivery:
 
     def _wanted(self, notifier: Notifier, requested: Mapping[str, list[Item]]) -> list[Item]:
         """The requests and announcements for a notifier, the oldest first."""
-        person = same_person(notifier.spec.person) if notifier.spec.person else None
+        person, persons = notifier.spec.person, self.deps.options.persons
         items = [
             item
             for stack, stack_items in requested.items()
             if self._follows(notifier, stack)
             for item in stack_items
             if (item.role in notifier.spec.asks if item.role else True)
-            and (person is None or person not in item.not_for)
+            and not (person and is_among(person, item.not_for, persons))
             and self._concerns(notifier, item)
         ]
         # Reviews may pile up, but must not displace decisions.
