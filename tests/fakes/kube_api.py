@@ -201,6 +201,10 @@ class KubeApi:
         allowed = self._user_of(request).may(verb, asked["resource"], asked["name"], asked["namespace"])
         return web.json_response({"status": {"allowed": allowed}})
 
+    async def _own_rules(self, _: web.Request) -> web.Response:
+        """Like an authorizer that cannot list its rules."""
+        return web.json_response({"status": {"incomplete": True, "resourceRules": []}})
+
     def application(self) -> web.Application:
         """The server."""
         app = web.Application()
@@ -217,6 +221,7 @@ class KubeApi:
                 web.get("/api/v1/namespaces/{namespace}/secrets", self._metadata),
                 web.post("/apis/authentication.k8s.io/v1/selfsubjectreviews", self._who_am_i),
                 web.post("/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", self._may_i),
+                web.post("/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", self._own_rules),
                 web.post("/apis/authorization.k8s.io/v1/subjectaccessreviews", self._may_somebody),
             ]
         )

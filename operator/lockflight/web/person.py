@@ -120,6 +120,16 @@ class Person(Rights):
         user = answer.get("status", {}).get("userInfo", {})
         return cls(client, str(user.get("username", "")), user.get("groups", ()), now)
 
+    async def own_rules(self, namespace: str) -> Mapping[str, Any]:
+        """The person's SelfSubjectRulesReview. Raises PortError."""
+        body = {
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SelfSubjectRulesReview",
+            "spec": {"namespace": namespace},
+        }
+        async with self._asking:
+            return await self._client.write("POST", "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews", body)
+
     async def get(self, model: type[T], namespace: str, name: str) -> T | None:
         """One object, from the API server; None if it does not exist. Raises PortError."""
         try:

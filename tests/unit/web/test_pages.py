@@ -222,6 +222,12 @@ async def test_markup_and_control_characters_in_what_others_wrote_are_only_text(
     assert "49" not in re.findall(r"\{\{7\*7\}\}|alert\(1\)&lt;/script&gt;[^<]{0,20}49", page)
 
 
+async def test_people_see_how_their_name_is_understood_and_what_they_may_decide(opened: Open) -> None:
+    page = await text(await opened("vera"), "/me")
+    assert "count as those of the person vera@bank.example" in page
+    assert "approve as cab, sign-off as business" in page
+
+
 async def test_people_can_get_mails_about_their_own_decisions(api: KubeApi, opened: Open) -> None:
     browser, name = await opened("vera"), "mails-vera-bank-example-1094462f"
     assert "You get no mails. Would you like one when payments waits for you as business or cab?" in await text(
