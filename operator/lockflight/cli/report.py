@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
-from datetime import UTC, timedelta
+from datetime import timedelta
 from zoneinfo import ZoneInfo
 
 import click
@@ -11,7 +11,6 @@ from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
@@ -19,7 +18,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.records import archive_options, records
-from lockflight.cli.commands import CliError, Command, Group, UnreachableError
+from lockflight.cli.commands import CliError, Command, ForbiddenError, Group, UnreachableError
 from lockflight.cli.objects import get, list_all
 from lockflight.cli.options import parse_time, root_option
 from lockflight.cli.stack_objects import calendars_of_stack, objects_in_root, zone_of_calendars
@@ -29,6 +28,7 @@ from lockflight.insight.documents.change import change_record
 from lockflight.insight.documents.environment import environment_history, period_text
 from lockflight.insight.documents.model import Material
 from lockflight.insight.documents.release import release_note
+from lockflight.insight.documents.sources import T, read_material
 from lockflight.insight.maturity import Maturity, Thresholds, TrainMetrics, maturity
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import past_trains
@@ -112,19 +112,18 @@ def environment(
 def material(app: App, root: str, archive: Archive | None = None) -> Material:
     """Read all objects that the documents need, with the permissions of the user."""
     stack = app.namespace
-    environments = list_all(app, Environment, stack)
-    return Material(
-        stack=stack,
-        now=app.now().astimezone(UTC),
-        zone=zone_of_calendars(calendars_of_stack(app, None, root, environments)),
-        environments=environments,
-        baselines=objects_in_root(app, Environment, root),
-        releases=list_all(app, Release, stack),
-        promotions=list_all(app, Promotion, stack),
-        changes=[*list_all(app, ChangeRequest, stack), *_bulk(app, stack, root)],
-        freezes=[*list_all(app, FreezeWindow, stack), *objects_in_root(app, FreezeWindow, root)],
-        records=_records(app, stack, root, archive),
-    )
+
+    def listed(model: type[T], namespace: str) -> Sequence[T] | None:
+        try:
+            return list_all(app, model, namespace)
+        except ForbiddenError:
+            if namespace == stack:
+                raise
+            return None
+
+    objects = read_material(listed, stack, root, app.now(), ZoneInfo("UTC"))
+    zone = zone_of_calendars(calendars_of_stack(app, None, root, objects.environments))
+    return replace(objects, zone=zone, records=_records(app, stack, root, archive))
 
 
 def _pattern(app: App, change: ChangeRequest, root: str) -> StandardChange | None:
@@ -134,13 +133,6 @@ def _pattern(app: App, change: ChangeRequest, root: str) -> StandardChange | Non
         return None
     candidates = [*objects_in_root(app, StandardChange, root), *list_all(app, StandardChange, app.namespace)]
     return next((pattern for pattern in candidates if pattern.metadata.name == ref.name), None)
-
-
-def _bulk(app: App, stack: str, root: str) -> Sequence[ChangeRequest]:
-    """Bulk changes that contain a release of the stack."""
-    return [
-        c for c in objects_in_root(app, ChangeRequest, root) if any(r.stack == stack for r in c.spec.releases or ())
-    ]
 
 
 def _records(app: App, stack: str, root: str, archive: Archive | None) -> Sequence[AuditRecord] | None:

@@ -20,6 +20,7 @@ from lockflight.insight.views import change as change_view
 from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.board import Stack, by_name, stacks
 from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
+from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
 from lockflight.policy.plans.whole_difference import WholeDifference
 
 
@@ -212,6 +213,8 @@ def show_change_diff(change_diff: ChangeDiff, zone: ZoneInfo | None, *, whole: b
     for row in change_diff.environments:
         click.echo()
         _show_environment(row, change_diff.change, whole=whole)
+    if findings := finding_rows(change_diff.change, zone):
+        output.show_table(output.table(FINDING_HEADERS, findings))
     click.echo()
     output.heading(change_view.approvals_title(change_diff.change))
     for text in change_view.approvals(change_diff):
@@ -222,20 +225,25 @@ def _show_environment(row: EnvironmentDiff, change: ChangeRequest, *, whole: boo
     output.heading(change_view.environment_title(row, change))
     if row.summary:
         output.line(row.summary, 2)
+    if note := change_view.drift_note(row):
+        output.line(note, 2)
     for text in change_view.immutable_notes(row):
         output.line(text, 2)
     if row.changes is not None and change.spec.activity is None:
-        _show_fields(row.changes, change, change_view.whole_difference(row.changes) if whole else None)
+        difference = change_view.whole_difference(row.changes) if whole else None
+        _show_fields(row.changes, change, difference, change_view.field_headers(row))
     if row.secrets:
         output.line(row.secrets, 2)
 
 
-def _show_fields(plan: ChangePlan, change: ChangeRequest, whole: WholeDifference | None) -> None:
+def _show_fields(
+    plan: ChangePlan, change: ChangeRequest, whole: WholeDifference | None, headers: tuple[str, ...]
+) -> None:
     if whole is not None:
         # A table would break long paths and values.
         for depth, text in change_view.whole_lines(whole.changes):
             output.line(text, 2 + 2 * depth)
     elif plan.changes:
-        output.show_table(output.table(change_view.FIELD_HEADERS, change_view.field_rows(plan)))
+        output.show_table(output.table(headers, change_view.field_rows(plan)))
     for text in change_view.field_notes(plan, change) if whole is None else change_view.whole_notes(whole):
         output.line(text, 2)

@@ -21,7 +21,8 @@ from lockflight.cli.commands import CliError, Command
 from lockflight.cli.options import root_option
 from lockflight.insight import audit
 from lockflight.insight.audit import MANIFEST, SIGNATURE, Chain, InvalidPack
-from lockflight.insight.documents.model import clean
+from lockflight.insight.documents.model import Table, clean
+from lockflight.insight.documents.rules import changed_rules
 from lockflight.insight.population import recorded_changes
 from lockflight.insight.views.audit import left
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
@@ -287,10 +288,17 @@ def _report(chains: Mapping[str, Sequence[AuditRecord]], now: datetime) -> str:
         ]
         rows = [change_row.row() for change_row in recorded_changes(chain, first.instant, now)]
         if rows:
-            lines += ["| " + " | ".join(_COLUMNS) + " |", "|" + "---|" * len(_COLUMNS)]
-            lines += ["| " + " | ".join(_cell(row[name]) for name in _COLUMNS) + " |" for row in rows]
-            lines += [""]
+            lines += _table(_COLUMNS, ([row[name] for name in _COLUMNS] for row in rows))
+        rules = changed_rules(chain, chain)
+        if isinstance(rules, Table):
+            lines += ["Changed rules:", "", *_table(rules.headers, rules.rows)]
+        lines += [f"Incomplete: {finding.message}\n" for finding in left({stack: chain})]
     return "\n".join(lines)
+
+
+def _table(headers: Sequence[str], rows: Iterable[Sequence[object]]) -> list[str]:
+    body = ("| " + " | ".join(map(_cell, row)) + " |" for row in rows)
+    return ["| " + " | ".join(headers) + " |", "|" + "---|" * len(headers), *body, ""]
 
 
 def _cell(value: object) -> str:

@@ -114,8 +114,9 @@ def records(app: App, root: str, archive: Archive | None = None) -> tuple[dict[s
     chains, findings = _in_cluster(app, root)
     if archive is None:
         return chains, findings
-    stacks_to_read = [app.chosen_namespace] if app.chosen_namespace else sorted({*chains, *archived_stacks(archive)})
-    for stack in stacks_to_read:
+    # The operator's chain has the rules of every stack.
+    chosen = app.chosen_namespace
+    for stack in sorted({chosen, root} if chosen else {*chains, *archived_stacks(archive)}):
         archived_records, unreadable = archived(archive, stack)
         joined, differing = join_chains(stack, archived_records, chains.get(stack, []))
         chains[stack] = list(joined)

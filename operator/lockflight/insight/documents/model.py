@@ -220,6 +220,8 @@ class Material:
     records: Sequence[AuditRecord] | None = None
     zone: ZoneInfo = _UTC
     """The time zone of the document: that of the release calendar, if there is one."""
+    unread: Sequence[str] = ()
+    """The objects that could not be read, such as "the freezes in lockflight-system"."""
     tiers: Mapping[str, str] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -366,6 +368,12 @@ def decisions(changes: Iterable[ChangeRequest]) -> Block:
 
 def _current(change: ChangeRequest, entry: Approval) -> bool:
     return entry.generation == change.metadata.generation and entry.plan_digest == change.status.plan_digest
+
+
+def not_included(m: Material) -> Section | None:
+    """What may be missing in a document, because its reader may not read it."""
+    note = f"This document may be incomplete, because you may not read {', '.join(m.unread)}."
+    return section("Not included", text(note)) if m.unread else None
 
 
 def trail(records: Sequence[AuditRecord] | None) -> Section | None:

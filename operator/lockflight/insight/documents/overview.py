@@ -1,15 +1,18 @@
 """The overview of a period for auditors: first the exceptions, then all changes."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.insight.audit import verify_chain
 from lockflight.insight.documents.environment import period_text
-from lockflight.insight.documents.model import Block, Document, document, facts, section, table, text
-from lockflight.insight.population import RecordedChange, RecordedKind, approvers, count_by_kind, recorded_changes
-from lockflight.policy.audit.chain import Finding
+from lockflight.insight.documents.model import Block, Document, Section, document, facts, section, table, text
+from lockflight.insight.documents.rules import changed_rules
+from lockflight.insight.population import RecordedChange, RecordedKind, count_by_kind, recorded_changes
+from lockflight.insight.views.audit import left
+from lockflight.policy.audit.chain import Finding, Flaw
 
 _BAD_ENDS = ("Failed", "RolledBack")
 
@@ -22,6 +25,27 @@ class Completeness:
     findings: Sequence[Finding] = ()
 
 
+@dataclass(frozen=True, slots=True)
+class SharedRecords:
+    """The records of the operator's namespace ``root``: company-wide rules, bulk changes, and admission policies."""
+
+    root: str
+    records: Sequence[AuditRecord]
+    findings: Sequence[Finding]
+    """Why they may be incomplete."""
+
+
+def shared_records(
+    chains: Mapping[str, Sequence[AuditRecord]], root: str, start: datetime, *, complete: bool = False
+) -> SharedRecords:
+    """The operator's own chain, verified for a period from ``start``. With ``complete``, the archive was also read."""
+    chain = chains.get(root, ())
+    if not chain:
+        message = f"no audit record of {root} could be read, so it is unknown whether rules there were changed"
+        return SharedRecords(root, (), (Finding(Flaw.NOT_COMPARED, "", message),))
+    return SharedRecords(root, chain, (*verify_chain(root, chain, (), complete=complete), *left({root: chain}, start)))
+
+
 def audit_overview(
     records: Iterable[AuditRecord],
     start: datetime,
@@ -29,18 +53,20 @@ def audit_overview(
     completeness: Completeness,
     zone: ZoneInfo,
     tier: str | None = None,
+    shared: SharedRecords | None = None,
 ) -> Document:
-    """The overview of [start, end) for all stacks whose records are given."""
-    all_records = sorted(records, key=lambda r: (r.spec.at, r.spec.stack, r.spec.sequence))
+    """The overview of [start, end) for all stacks whose records are given, and for what all stacks share."""
+    of_stacks = sorted(records, key=_order)
+    all_records = sorted((*of_stacks, *(shared.records if shared else ())), key=_order)
     in_period = [r for r in all_records if start <= r.spec.instant < end]
-    rows = recorded_changes(all_records, start, end, tier)
-    stacks = sorted({r.spec.stack for r in all_records})
+    rows = recorded_changes(of_stacks, start, end, tier)
+    stacks = sorted({r.spec.stack for r in of_stacks})
     exceptions = _exceptions(in_period, rows, all_records)
     count = sum(len(rows_of_exception) for _, _, rows_of_exception in exceptions)
     return document(
         "Changes and exceptions",
         f"{f'Tier {tier}, ' if tier else ''}{period_text(start, end, zone)}; stacks: {', '.join(stacks) or 'none'}",
-        section("Summary", _summary(rows, count, completeness)),
+        section("Summary", _summary(rows, count, completeness, shared)),
         *(
             section(f"Exceptions: {title}", table(headers, rows_of_exception, ""))
             for title, headers, rows_of_exception in exceptions
@@ -49,18 +75,41 @@ def audit_overview(
         section("Exceptions", text("There were no exceptions in this period.")) if not count else None,
         section("Completeness", text(completeness.statement), _findings(completeness.findings)),
         section("All changes", _changes(rows)),
-        section("Changed rules", _rules(in_period)),
+        rules_section(of_stacks, shared, start, end),
         zone=zone,
     )
 
 
-def _summary(rows: Sequence[RecordedChange], exceptions: int, completeness: Completeness) -> Block:
+def rules_section(
+    records: Iterable[AuditRecord], shared: SharedRecords | None, start: datetime, end: datetime
+) -> Section | None:
+    """The rules that were changed in [start, end), of the stacks and of the whole company, and what may be missing."""
+    all_records = [*records, *(shared.records if shared else ())]
+    in_period = (r for r in all_records if start <= r.spec.instant < end)
+    if shared is None or not shared.findings:
+        return section("Changed rules", changed_rules(in_period, all_records))
+    return section(
+        "Changed rules",
+        text(f"This list may lack company-wide rules: the records of {shared.root} are NOT shown to be complete."),
+        _findings(shared.findings),
+        changed_rules(in_period, all_records, "The records that could be read have no changed rules."),
+    )
+
+
+def _order(record: AuditRecord) -> tuple[str, str, int]:
+    return record.spec.at, record.spec.stack, record.spec.sequence
+
+
+def _summary(
+    rows: Sequence[RecordedChange], exceptions: int, completeness: Completeness, shared: SharedRecords | None
+) -> Block:
     deployments = [row for row in rows if row.kind is RecordedKind.DEPLOYMENT]
     return facts(
         ("Exceptions", exceptions),
         ("Changes", count_by_kind(rows)),
         *((f"Deployments under {kind} changes", sum(r.type == kind for r in deployments)) for kind in _TYPES),
         ("Records complete", "yes" if not completeness.findings else "not proven: see Completeness"),
+        ("Company-wide rules complete", "not proven: see Changed rules" if shared and shared.findings else None),
     )
 
 
@@ -181,26 +230,3 @@ def _changes(rows: Sequence[RecordedChange]) -> Block:
         "Record",
     )  # fmt: skip
     return table(headers, cells, "There were no changes in this period.")
-
-
-def _rules(in_period: Sequence[AuditRecord]) -> Block:
-    """New versions of environments, calendars, freezes, and standard changes, with their approvers."""
-    approvals = [
-        r for r in in_period if r.spec.action is AuditAction.APPROVED and r.spec.subject.kind != "ChangeRequest"
-    ]
-    rows = []
-    for record in in_period:
-        spec = record.spec
-        if spec.action is not AuditAction.RULES_CHANGED:
-            continue
-        generation = spec.facts.get("generation")
-        given_rows = [
-            {**r.spec.facts, "by": r.spec.by, "decision": "Approved"}
-            for r in approvals
-            if r.spec.subject.uid == spec.subject.uid and r.spec.facts.get("generation") == generation
-        ]
-        changed = [str(row["path"]) for row in spec.facts.get("diff") or ()]
-        change_text = "deleted" if spec.facts.get("deleted") else ", ".join(changed) or "new"
-        name = f"{spec.subject.kind} {spec.subject.namespace}/{spec.subject.name}"
-        rows.append((spec.instant, name, generation, change_text, spec.by, approvers({"approvals": given_rows})))
-    return table(("At", "Rule", "Version", "Changed", "By", "Approved by"), rows, "No rules were changed.")

@@ -2,15 +2,17 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.insight.views.drift import drift_in
 from lockflight.policy.environments.waves import is_in_all_clusters
 
 WITHOUT_SUCCESS: Final = {
@@ -64,11 +66,13 @@ class Cell:
     parts: tuple[Part, ...]
     versions: str = ""
     """What runs there; with the clusters, if they differ."""
+    drifted: bool = False
+    """Whether somebody has changed what runs there by hand."""
 
     @property
     def text(self) -> str:
         """The cell in one line."""
-        return " ".join(part.text for part in self.parts) or "-"
+        return (" ".join(part.text for part in self.parts) or "-") + (" (drift)" if self.drifted else "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,8 +100,11 @@ class Stack:
             for target in environment.status.targets:
                 runs[target.application, environment.metadata.name].append(target)
         moving, turned_away = _by_place(self.moving), _by_place(self.turned_away)
+        drifted = {(row.application, e.metadata.name) for e in self.environments for row in _drift_of_targets(e)}
         return {
-            key: _cell(runs.get(key, ()), moving.get(key, ()), turned_away.get(key, ()))
+            key: replace(
+                _cell(runs.get(key, ()), moving.get(key, ()), turned_away.get(key, ())), drifted=key in drifted
+            )
             for key in {**runs, **moving, **turned_away}
         }
 
@@ -112,6 +119,7 @@ class Stack:
                     "cluster": e.cluster or None,
                     **({"clusters": list(e.clusters)} if e.clusters else {}),
                     "targets": [t.dump() for t in e.status.targets],
+                    **({"drift": [row.dump() for row in rows]} if (rows := _drift_of_targets(e)) else {}),
                 }
                 for e in self.environments
             ],
@@ -184,6 +192,12 @@ def _unsuccessful(promotions: Iterable[PromotionOverview]) -> tuple[PromotionOve
     for each in sorted(promotions, key=lambda m: str(m.promotion.metadata.creation_timestamp or "")):
         latest[each.application, each.environment] = each
     return tuple(each for each in latest.values() if each.phase in WITHOUT_SUCCESS)
+
+
+def _drift_of_targets(environment: Environment) -> list[DriftStatus]:
+    """The drift of the targets in its status, which may be those of one cluster."""
+    targets = {(t.namespace, t.application) for t in environment.status.targets}
+    return [row for row in drift_in(environment) if (row.namespace, row.application) in targets]
 
 
 def _by_place(promotions: Iterable[PromotionOverview]) -> dict[tuple[str, str], list[PromotionOverview]]:

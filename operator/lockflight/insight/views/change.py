@@ -9,8 +9,10 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.promotion import Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
+from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.wording import Fact, one_line, short, when
 from lockflight.policy.approvals.decisions import change_approvals
@@ -18,6 +20,7 @@ from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
+from lockflight.policy.records import change_application
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS
 
 
@@ -34,6 +37,8 @@ class EnvironmentDiff:
     """The complete plan, if a promotion has it. Its digest equals ``digest``."""
     changes: ChangePlan | None = None
     """The differences by field, from the change's status."""
+    drift: tuple[DriftStatus, ...] = ()
+    """How live objects differ from the release that runs there."""
 
     @property
     def secrets(self) -> str | None:
@@ -72,9 +77,11 @@ def change_diff(
     uses = {use.promotion_uid for use in change.status.used_by}
     waiting = (None, Phase.WAITING, Phase.ON_HOLD)
     own_promotions = [p for p in promotions if p.metadata.uid in uses or p.status.phase in waiting]
+    application = release.spec.application if release else change_application(change)
     rows = []
     for name in with_all_targets(change).spec.environments:
-        plan, running = plans.get(name), _running(environments.get(name), release)
+        plan, environment = plans.get(name), environments.get(name)
+        running = _running(environment, application)
         rows.append(
             EnvironmentDiff(
                 name,
@@ -84,6 +91,7 @@ def change_diff(
                 _plan_of(promotions, uid=running.promotion_uid) if running else None,
                 _plan_of(own_promotions, digest=plan.digest) if plan else None,
                 plan,
+                drift_in(environment, application) if environment else (),
             )
         )
     return ChangeDiff(change, release, tuple(rows), _counted_evidence(release, promotions) if release else {})
@@ -100,10 +108,8 @@ def _counted_evidence(release: Release, promotions: Sequence[Promotion]) -> Mapp
     }
 
 
-def _running(environment: Environment | None, release: Release | None) -> TargetStatus | None:
-    if release is None or environment is None:
-        return None
-    return next((t for t in environment.status.targets if t.application == release.spec.application), None)
+def _running(environment: Environment | None, application: str) -> TargetStatus | None:
+    return next((t for t in environment.status.targets if t.application == application), None) if environment else None
 
 
 def _plan_of(
@@ -140,6 +146,9 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = 
         yield Fact("freezes", freezes(change, zone))
     for ref in spec.external_refs:
         yield Fact(ref.system, ref.id, url=ref.url)
+    if spec.unauthorized is not None:
+        # Nothing is planned, so there is no release, risk, or rollback plan.
+        return
     yield from _release(change_diff)
     yield from () if brief else coverage_facts(status.covers)
     if spec.hotfix:
@@ -296,6 +305,8 @@ _RANDOM_NOTE = "Fields marked (differs each time) get a new value every time the
 def environment_title(row: EnvironmentDiff, change: ChangeRequest) -> str:
     """The environment, what runs there, and the digest of the plan."""
     runs = runs_there(row, change)
+    if change.spec.unauthorized is not None:
+        return f"{row.name}: {runs}"
     return f"{row.name}: {f'{runs}, ' if runs else ''}plan {row.digest or 'none yet'}"
 
 
@@ -309,6 +320,17 @@ def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
 def immutable_notes(row: EnvironmentDiff) -> list[str]:
     """One note for each object that cannot be updated."""
     return [describe_immutable(change) for change in row.changes.immutable] if row.changes else []
+
+
+def drift_note(row: EnvironmentDiff) -> str:
+    """What somebody has changed there by hand; empty if nothing."""
+    lines = [line for drift in row.drift for line in drift_lines(drift)]
+    return f"What runs there now was changed by hand: {'; '.join(lines)}" if lines else ""
+
+
+def field_headers(row: EnvironmentDiff) -> tuple[str, ...]:
+    """``FIELD_HEADERS``. After a change by hand, the old values are only those that were promoted."""
+    return tuple("promoted" if row.drift and header == "running" else header for header in FIELD_HEADERS)
 
 
 def field_rows(plan: ChangePlan) -> list[tuple[str, str, str, str]]:
@@ -457,6 +479,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
                 **_dump_changes(row.changes),
                 "immutable": [change.dump() for change in row.changes.immutable] if row.changes else [],
                 "running": row.running.dump() if row.running else None,
+                "drift": [drift.dump() for drift in row.drift],
                 "runningPlan": row.running_plan.dump() if row.running_plan else None,
                 "planned": row.planned.dump() if row.planned else None,
             }
@@ -464,6 +487,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
         ],
         "covers": [each.dump() for each in change.status.covers],
         "obstacles": [gate.dump() for gate in change.status.obstacles],
+        "findings": [finding.dump() for finding in change.status.findings],
         "approvals": [a.dump() for a in change.status.approvals],
     }
 

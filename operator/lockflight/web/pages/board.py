@@ -27,7 +27,9 @@ class Row:
 
     @property
     def urgency(self) -> int:
-        """0: something was turned away. 1: something is on its way. 2: quiet."""
+        """0: something was turned away or has drifted. 1: something is on its way. 2: quiet."""
+        if any(cell and cell.drifted for cell in self.cells):
+            return 0
         phases = {p.promotion.phase for cell in self.cells if cell for p in cell.parts if p.promotion}
         return 0 if phases & {"Rejected", "Failed", "RolledBack", "Expired"} else 1 if phases else 2
 

@@ -13,6 +13,7 @@ from lockflight.api.release import Release
 from lockflight.insight.views import change as view
 from lockflight.insight.views.agenda import risk
 from lockflight.insight.views.change import subject
+from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
 from lockflight.policy.changes.lifecycle import asked_to_approve
 from lockflight.web import decisions
 from lockflight.web.readable import ReadableObjects
@@ -37,6 +38,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200) -> web.Respon
         found=material,
         facts=list(view.facts(material, visit.zone, brief=True)),
         view=view,
+        finding_headers=FINDING_HEADERS,
+        findings=finding_rows(change, visit.zone),
         panel=await decisions.panel(visit, stack, asked_to_approve(change, material.release)),
         refused=refused,
         done=visit.request.query.get("done", ""),

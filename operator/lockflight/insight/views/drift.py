@@ -1,0 +1,53 @@
+"""Changes by hand: what differs from the last promotion, and what was recorded about it."""
+
+from collections.abc import Iterable
+from datetime import tzinfo
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.environment_rules import DriftState, DriftStatus
+from lockflight.insight.views.wording import when
+
+FINDING_HEADERS: Final = ("object", "difference", "changed by", "detected", "resolved")
+
+
+def drift_in(environment: Environment, application: str | None = None) -> tuple[DriftStatus, ...]:
+    """The targets that have drifted, in all clusters; only those of ``application`` if it is given."""
+    drifted = (row for row in environment.status.drift if row.state is DriftState.DRIFTED)
+    return tuple(row for row in drifted if application in (None, row.application))
+
+
+def drift_lines(drift: DriftStatus) -> list[str]:
+    """One line for each difference, and one for those that the status does not list."""
+    lines = [
+        " ".join(filter(None, (obj.kind, obj.name, field.path, field.what)))
+        for obj in drift.objects
+        for field in obj.fields
+    ]
+    unlisted = drift.count - len(lines)
+    return [*lines, f"and {unlisted} more"] if unlisted > 0 else lines
+
+
+def finding_rows(change: ChangeRequest, zone: tzinfo | None) -> list[tuple[str, ...]]:
+    """What was changed without permission, as rows below ``FINDING_HEADERS``."""
+    return [
+        (f.object, f.what, f.changed_by or "unknown", when(f.first_seen, zone), f.settled or "-")
+        for f in change.status.findings
+    ]
+
+
+def running_now(change: ChangeRequest, objects: Iterable[object]) -> str:
+    """For a record of unauthorized changes, the release in its target; empty unless ``objects`` has its environment."""
+    record, stack = change.spec.unauthorized, change.metadata.namespace
+    for obj in objects if record is not None else ():
+        if (
+            isinstance(obj, Environment)
+            and obj.metadata.namespace == stack
+            and obj.metadata.name in change.spec.environments
+        ):
+            releases = dict.fromkeys(
+                t.release for t in obj.status.targets if record and t.application == record.application
+            )
+            return f"{', '.join(releases) or 'nothing'} runs there now"
+    return ""
