@@ -1,13 +1,13 @@
 """Finds the reports that a path, a folder, or a glob stands for, and reads each one once."""
 
-import glob
 import hashlib
 import os
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
+from fnmatch import fnmatch
 from itertools import chain
 from pathlib import Path
 from typing import BinaryIO, Final, NoReturn
@@ -80,7 +80,7 @@ def read_source(path: Path, formats: Collection[Format] = tuple(Format)) -> Sour
     """Read a file, a folder with its subfolders, or a glob. Raises ReportError, which names the file."""
     reports, ignored, file = [], [], path
     try:
-        if not path.is_dir() and (os.path.lexists(path) or glob.escape(str(path)) == str(path)):
+        if not path.is_dir() and (os.path.lexists(path) or not _is_glob(str(path))):
             return Source(str(path), (read_file(path, formats),))
         for file in _files(path):
             if report := _read_if_report(file, formats):
@@ -179,30 +179,46 @@ def _begins_like_report(path: Path, formats: Collection[Format]) -> bool:
 
 
 def _files(path: Path) -> list[Path]:
-    """The files in a folder, or those that a glob matches. Links are followed, because Bazel's logs are behind them."""
+    """The files in a folder, or those that a glob matches."""
     files: set[Path] = set()
     visited: set[str] = set()
-    pattern = str(path)
-    matches = [pattern] if path.is_dir() else glob.iglob(pattern, recursive=True, include_hidden=True)  # noqa: PTH207
-    for count, match in enumerate(map(Path, matches)):
-        _check_count(count)
-        if not match.is_dir():
-            files.add(match)
-            continue
-        for folder, subfolders, names in os.walk(match, onerror=_raise, followlinks=True):
-            if (real := os.path.realpath(folder)) in visited:
-                subfolders.clear()
-                continue
-            visited.add(real)
-            files.update(Path(folder, name) for name in names)
-            _check_count(len(files))
+    for match in [path] if path.is_dir() else _matches(Path(), path.parts):
+        for folder, names in _walk(match, visited) if match.is_dir() else [(match.parent, [match.name])]:
+            files.update(folder / name for name in names)
+            if len(files) > MAX_FILES:
+                msg = f"it has more than {MAX_FILES} files: name the folder that contains the reports"
+                raise ReportError(msg)
     return sorted(files)
 
 
-def _check_count(count: int) -> None:
-    if count > MAX_FILES:
-        msg = f"it has more than {MAX_FILES} files: name the folder that contains the reports"
-        raise ReportError(msg)
+def _matches(base: Path, parts: Sequence[str]) -> Iterator[Path]:
+    """Expand a glob. The module glob hides folders that it cannot read, and gets lost in circular links."""
+    if not parts:
+        yield base
+    elif base.is_dir():
+        part = parts[0]
+        if part == "**":
+            candidates = [folder for folder, _ in _walk(base, set())]
+        elif os.path.lexists(base / part):
+            candidates = [base / part]
+        else:
+            candidates = [each for each in base.iterdir() if fnmatch(each.name, part)] if _is_glob(part) else []
+        for candidate in candidates:
+            yield from _matches(candidate, parts[1:])
+
+
+def _is_glob(text: str) -> bool:
+    return any(character in text for character in "*?[")
+
+
+def _walk(top: Path, visited: set[str]) -> Iterator[tuple[Path, list[str]]]:
+    """Each folder once, with the names of its files. Links are followed, because Bazel's logs are behind them."""
+    for folder, subfolders, names in os.walk(top, onerror=_raise, followlinks=True):
+        if (real := os.path.realpath(folder)) in visited:
+            subfolders.clear()
+        else:
+            visited.add(real)
+            yield Path(folder), names
 
 
 def _raise(error: OSError) -> NoReturn:

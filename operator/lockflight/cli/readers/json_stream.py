@@ -21,8 +21,8 @@ Shape: TypeAlias = "Mapping[str, Shape] | None"
 """The members of an object to keep; None keeps none. For an array, it applies to each item."""
 
 _LOOKAHEAD: Final = 64 * 1024
-_SPACE: Final = re.compile(r"[ \t\r\n]*")
-_CHARACTERS: Final = re.compile(r'(?:[^"\\]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})*+')
+_SPACE: Final = re.compile(r"[ \t\r\n]+")
+_CHARACTERS: Final = re.compile(r'(?:[^"\\]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})++')
 _CONFLICT: Final = object()
 """Stands for the value of a key that an object has twice. That only matters if the key is read."""
 _TOO_LARGE: Final = object()
@@ -55,11 +55,9 @@ class JsonStream:
         """The first character of what comes next; empty at the end."""
         while True:
             self._fill()
-            start = self._position
-            if space := _SPACE.match(self._buffer, start):
-                self._position = space.end()
-            if self._position == start:
-                return self._buffer[start : start + 1]
+            if not (space := _SPACE.match(self._buffer, self._position)):
+                return self._buffer[self._position : self._position + 1]
+            self._position = space.end()
 
     def members(self, wanted: Collection[str]) -> Iterator[str]:
         """The wanted keys of the object that comes next. The caller reads the value of each; others are skipped."""
@@ -70,7 +68,7 @@ class JsonStream:
             key = self.read()
             self._expect(":")
             if key not in wanted:
-                self.skip()
+                self.read()
                 continue
             if key in seen:
                 _refuse_duplicate(key)
@@ -82,25 +80,19 @@ class JsonStream:
         return self._elements("[", "]")
 
     def read(self, shape: Shape = None) -> Any:
-        """The next value, reduced to the shape."""
+        """The next value, reduced to the shape. Without a shape, this also skips a value of any size."""
         value = self._decode()
         if value is not _TOO_LARGE:
             return _reduce(value, shape)
         if self.peek() == "{":
             return {key: self.read((shape or {})[key]) for key in self.members(shape or ())}
-        if self.peek() == "[":
-            return _limited(self.read(shape) for _ in self.items())
-        return self._long_string()
-
-    def skip(self) -> None:
-        """Pass over the next value."""
-        if self._decode() is not _TOO_LARGE:
-            return
+        if self.peek() == "[" and shape:
+            return _limited(self.read(shape if self.peek() == "{" else None) for _ in self.items())
         if self.peek() == "[":
             for _ in self.items():
-                self.skip()
-        else:
-            self.read()
+                self.read()
+            return []
+        return self._long_string()
 
     def finish(self) -> None:
         """Check that nothing follows."""
@@ -122,8 +114,6 @@ class JsonStream:
         self._position += 1
         beginning = self._buffer[self._position : self._position + MAX_STRING]
         while characters := _CHARACTERS.match(self._buffer, self._position):
-            if characters.end() == self._position:
-                break
             self._position = characters.end()
             self._fill()
         self._expect('"')
@@ -163,13 +153,15 @@ class JsonStream:
 
 def _reduce(value: Any, shape: Shape, *, is_item: bool = False) -> Any:
     if isinstance(value, dict):
-        kept = {key: value[key] for key in shape or () if key in value}
-        for key, member in kept.items():
-            if member is _CONFLICT:
-                _refuse_duplicate(key)
-        return {key: _reduce(member, (shape or {})[key]) for key, member in kept.items()}
+        kept = {}
+        for key, inner in shape.items() if shape else ():
+            if key in value:
+                if value[key] is _CONFLICT:
+                    _refuse_duplicate(key)
+                kept[key] = _reduce(value[key], inner)
+        return kept
     if isinstance(value, list):
-        return [] if is_item else _limited(_reduce(item, shape, is_item=True) for item in value)
+        return [] if is_item or not shape else _limited(_reduce(item, shape, is_item=True) for item in value)
     return value[:MAX_STRING] if isinstance(value, str) else value
 
 

@@ -49,6 +49,8 @@ class _Scope:
     inner: Totals = NO_TESTS
     failures: int = 0
     flakes: int = 0
+    has_failed: bool = False
+    is_dry_run: bool = False
     is_skipped: bool = False
 
     @property
@@ -77,6 +79,11 @@ class JUnit(Handler):
             self._scopes.append(_Scope(tag, attributes))
         elif tag in _FAILURES:
             scope.failures += 1
+        elif tag == "property":
+            # Ginkgo lists no failed test for a suite that was interrupted between tests, and passes all in a dry run.
+            pair = attributes.get("name"), attributes.get("value")
+            scope.has_failed |= pair == ("SuiteSucceeded", "false")
+            scope.is_dry_run |= pair == ("DryRun", "true")
         elif tag in _FLAKES:
             scope.flakes += 1
         elif tag in _SKIPS:
@@ -135,9 +142,9 @@ class JUnit(Handler):
         failed = (self._stated(suite, "failures", "errors", "failed", "aborted") or 0) - min(suite.flakes, unlisted)
         skipped = (self._stated(suite, "skipped", "skips", "skip", "disabled", "ignored") or 0) - unlisted
         # Surefire writes tests="0" for a class whose tests are all in nested classes.
-        if (tests == 0 and not self._is_surefire) or suite.statuses & _SKIPPED:
+        if (tests == 0 and not self._is_surefire) or suite.is_dry_run or suite.statuses & _SKIPPED:
             skipped = found.tests
-        if suite.statuses & _FAILED:
+        if suite.has_failed or suite.statuses & _FAILED:
             failed = max(failed, 1)
         return (found + Totals(suite.failures, suite.failures, 0)).at_least(failed=failed, skipped=skipped)
 

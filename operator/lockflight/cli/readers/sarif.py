@@ -63,7 +63,7 @@ def count_findings(chunks: Iterable[str]) -> Counter[str]:
     findings: Counter[str] = Counter()
     version, runs, problem = None, None, None
     if stream.peek() != "{":
-        stream.skip()
+        stream.read()
     else:
         for key in stream.members(("version", "runs", "inlineExternalProperties")):
             if key == "version":

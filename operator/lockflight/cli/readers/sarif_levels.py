@@ -45,8 +45,10 @@ class Key(NamedTuple):
     @classmethod
     def parse(cls, value: object, name: str) -> "Key":
         """Read an object that has its name in the member ``name``."""
-        guid = text_of(member(value, "guid"))
-        return cls(index_of(member(value, "index")), guid and guid.lower(), text_of(member(value, name)))
+        if not isinstance(value, dict):
+            return cls()
+        guid = text_of(value.get("guid"))
+        return cls(index_of(value.get("index")), guid and guid.lower(), text_of(value.get(name)))
 
 
 class Reference(NamedTuple):

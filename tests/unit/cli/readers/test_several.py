@@ -91,6 +91,14 @@ def test_a_failure_in_a_folder_counts_under_any_name(name, text):
     assert results(attest("--junit good")[0]) == "unit-tests=Failed"
 
 
+def test_a_glob_follows_links_but_not_in_circles():
+    Path("logs").mkdir()
+    for name, target in (("a", "."), ("b", "."), ("c", "../good")):
+        Path("logs", name).symlink_to(target)
+    _, result = attest(f"--junit {Path.cwd()}/logs/**/TEST-?.xml")
+    assert "(2 reports): 2 tests" in result.stderr
+
+
 @pytest.mark.parametrize(
     ("option", "name", "text", "says"),
     [
