@@ -1475,7 +1475,7 @@ spec:
                     description: IAM roles whose session names an identity provider sets. * stands for any text.
                     items:
                       maxLength: 256
-                      pattern: ^arn:aws[-a-z]*:iam::([0-9]{12}|\*):role/[-A-Za-z0-9_+=,.@/*]*[^/ \"&<>]$
+                      pattern: ^arn:aws[-a-z]*:iam::([0-9]{12}|\*):role/[-A-Za-z0-9_+=,.@/*]*[-A-Za-z0-9_+=,.@*]$
                       type: string
                     maxItems: 64
                     type: array

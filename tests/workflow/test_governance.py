@@ -1,14 +1,21 @@
 """Rules that need approval."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
+from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import CREATOR_ANNOTATION, EDITORS_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.identities import Identities
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.insight.audit import rule_version, rules_on
+from lockflight.policy.gates.rules import changes_since_approval
+from lockflight.policy.terms.persons import Persons
+from lockflight.workflow.audit.trail import queue_unsealed
 from lockflight.workflow.runtime.deps import Options
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -290,3 +297,57 @@ async def test_without_governance_status_says_nothing_about_approvals(fake: Fake
         for rule in rules:
             assert (rule.status.plan_digest, rule.status.governance) == (None, None)
             assert all(c.type != "Approved" for c in rule.status.conditions)
+
+
+async def _upgrade_chart(world: FakeWorld, **identities: object) -> None:
+    """Start the operator with these values ``identities``."""
+    world.process = world.start()
+    deps = world.process.deps
+    deps.options = replace(deps.options, persons=Persons(Identities.model_validate(identities)))
+    await world.watch()
+    world.process.listen()
+    await queue_unsealed(deps, world.process.add)
+    await world.settle()
+
+
+def _state_in_audit(world: FakeWorld, name: str) -> str:
+    records, now = world.records(), world.clock.now()
+    (record,) = (r for r in rules_on(records, now) if r.spec.subject.name == name)
+    return rule_version(record, records, now).state
+
+
+async def test_changed_identities_close_the_gate_until_the_baseline_is_approved_again(fake: FakeWorld) -> None:
+    promotion = await _stack(fake)
+    _decide(fake, BASE, "ann", "ben")
+    await fake.settle()
+    await _upgrade_chart(fake, programs=["jenkins"])
+    _decide(fake, HERE, "ann", "ben")
+    await fake.settle()
+    assert await fake.gate(promotion, "Rules") == "RuleApprovalsMissing"
+    assert (_approved(fake, BASE)[0], _approved(fake, HERE)[0]) == ("False", "True")
+    assert _state_in_audit(fake, BASE[2]) == "not approved: lacked 2 of board"
+    (change,) = changes_since_approval(Environment.model_validate(fake.cluster.raw(*BASE)))
+    assert str(change) == '/identities is added: {"programs": ["jenkins"]}'
+    assert changes_since_approval(Environment.model_validate(fake.cluster.raw(*HERE))) == ()
+
+    _decide(fake, BASE, "ann", "ben")
+    await fake.settle()
+    assert await fake.phase(promotion) == "Succeeded"
+    assert _state_in_audit(fake, BASE[2]) == "in force"
+    assert changes_since_approval(Environment.model_validate(fake.cluster.raw(*BASE))) == ()
+
+    await _upgrade_chart(fake)
+    assert _approved(fake, BASE)[0] == "False"
+
+
+async def test_every_version_of_the_identities_is_recorded(fake: FakeWorld) -> None:
+    await _stack(fake)
+    for programs in ([], ["jenkins"], ["jenkins"], ["tekton"], []):
+        await _upgrade_chart(fake, programs=programs)
+        assert _status(fake, HERE).get("identities", {}).get("programs", []) == programs
+    records = [r for r in fake.records(AuditAction.RULES_CHANGED) if r.spec.subject.kind == "Identities"]
+    assert [r.spec.facts["diff"] for r in records] == [
+        [{"path": "/programs", "to": ["jenkins"]}],
+        [{"path": "/programs", "from": ["jenkins"], "to": ["tekton"]}],
+        [{"path": "/programs", "from": ["tekton"]}],
+    ]

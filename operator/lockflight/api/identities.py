@@ -1,10 +1,14 @@
 """What the platform team adds to the built-in forms of names: the values ``identities`` of the operator's chart."""
 
-from typing import Annotated
+import json
+from typing import Annotated, Any, Final, Self
 
-from pydantic import Field
+from pydantic import Field, model_validator
 
 from lockflight.api.common import Schema
+
+MAX_BYTES: Final = 60_000
+"""Maximum size as JSON. The API server compiles no expression over 100,000 characters."""
 
 # Printable ASCII without the characters that Helm's and Python's JSON write differently: " & < >.
 _TEXT = r"[ !#-%'-)+-;=?-~]*"
@@ -13,8 +17,16 @@ _ID = r"[-A-Za-z0-9._'@|=]*"
 Glob = Annotated[str, Field(min_length=1, max_length=160, pattern=r"^[ !#-%'-;=?-~]+$")]
 """A name in which ``*`` stands for any text."""
 RoleArn = Annotated[
-    str, Field(max_length=256, pattern=r"^arn:aws[-a-z]*:iam::([0-9]{12}|\*):role/[-A-Za-z0-9_+=,.@/*]*[^/ \"&<>]$")
+    str,
+    Field(
+        max_length=256, pattern=r"^arn:aws[-a-z]*:iam::([0-9]{12}|\*):role/[-A-Za-z0-9_+=,.@/*]*[-A-Za-z0-9_+=,.@*]$"
+    ),
 ]
+
+
+def alias_key(name: str) -> str:
+    """The name as EKS would write it, so that an alias also applies to sessions."""
+    return name.lower().replace("@", "-")
 
 
 class NamePattern(Schema):
@@ -59,7 +71,24 @@ class Identities(Schema):
         (), description="Names that several people use or that their holder can choose. * stands for any text."
     )
 
-    @property
-    def is_empty(self) -> bool:
-        """Whether only the built-in forms apply."""
-        return not (self.patterns or self.aliases or self.federated_roles or self.programs or self.shared)
+    @model_validator(mode="after")
+    def _consistent(self) -> Self:
+        """The chart refuses the same."""
+        if len(json.dumps(self.as_written(), separators=(",", ":"))) > MAX_BYTES:
+            msg = f"identities is larger than {MAX_BYTES} bytes: replace aliases by patterns"
+            raise ValueError(msg)
+        owners: dict[str, str] = {}
+        for alias in self.aliases:
+            for name in (alias.person, *alias.names):
+                owner = owners.setdefault(alias_key(name), alias.person.lower())
+                if owner != alias.person.lower():
+                    msg = f"identities.aliases gives {name} to both {owner} and {alias.person.lower()}: keep one"
+                    raise ValueError(msg)
+        return self
+
+    def as_written(self) -> dict[str, Any]:
+        """The settings without empty lists, so that new ones in a later version change no digest."""
+        return self.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+
+
+NO_IDENTITIES: Final = Identities()

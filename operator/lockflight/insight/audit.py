@@ -12,7 +12,15 @@ import rfc8785
 from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
 from lockflight.insight.population import approvers
 from lockflight.policy.audit.archive import start_of
-from lockflight.policy.audit.chain import DELETED_RULE_KEY, Finding, Flaw, Head, head_of, verify_records
+from lockflight.policy.audit.chain import (
+    DELETED_RULE_KEY,
+    IDENTITIES_KIND,
+    Finding,
+    Flaw,
+    Head,
+    head_of,
+    verify_records,
+)
 from lockflight.policy.gates.rules import field_changes
 
 # Chains that are partly in the archive
@@ -284,12 +292,14 @@ def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: d
     """The version in ``record`` as of ``instant``; ``records`` are those of the stack and of the operator."""
     spec = record.spec
     generation = spec.facts.get("generation")
+    digest = _digest_with_identities(record, records, instant)
     decisions = [
         {**r.spec.facts, "by": r.spec.by, "decision": _DECISIONS[r.spec.action]}
         for r in records
         if r.spec.subject.uid == spec.subject.uid
         and r.spec.action in _DECISIONS
         and r.spec.facts.get("generation") == generation
+        and digest in (None, r.spec.facts.get("planDigest"))
         and r.spec.instant <= instant
     ]
     people = approvers({"approvals": decisions})
@@ -301,9 +311,21 @@ def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: d
     return RuleVersion(record, people, _state(record, decisions, _required(record, records, instant)), changes)
 
 
+def _digest_with_identities(record: AuditRecord, records: Sequence[AuditRecord], instant: datetime) -> str | None:
+    """The digest that approvals of a baseline need, if the values ``identities`` changed during this version of it."""
+    version = record.spec.subject.uid, record.spec.facts.get("generation")
+    for identities in rules_on((r for r in records if r.spec.subject.kind == IDENTITIES_KIND), instant):
+        for baseline in identities.spec.facts.get("baselines") or ():
+            if (baseline["uid"], baseline["generation"]) == version:
+                return str(baseline["planDigest"])
+    return None
+
+
 def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: Mapping[str, int]) -> str:
     """Whether the version was in force. New freezes are in force at once."""
     kind, new = record.spec.subject.kind, record.spec.facts.get("generation") == 1
+    if kind == IDENTITIES_KIND and needs:
+        return "in force where the baseline is approved"
     if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and new):
         return "in force"
     decisions_by_person = {(str(row.get("by")), str(row.get("role"))): row["decision"] for row in decisions}

@@ -19,6 +19,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import AccessLevel, Program, SubjectAccess
+from lockflight.api.identities import NO_IDENTITIES
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.access.grants import (
@@ -33,10 +34,12 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import HIGHEST_LEVEL, is_cluster_component, operations_subjects
 from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
+from lockflight.policy.audit.chain import IDENTITIES_KIND, IDENTITIES_NAME, identities_changed
 from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems, upstream_environments
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
+from lockflight.policy.gates.rules import baseline_digest
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results
 from lockflight.ports.errors import ConflictError
@@ -107,6 +110,7 @@ _MAX_USED_BY: Final = 1024
 
 async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     """Reconcile once. Returns when to read the values in ConfigMaps and Secrets again, if there are any."""
+    environment = await _publish_identities(deps, environment)
     name, stack, now = environment.metadata.name, environment.metadata.namespace, deps.clock.now()
     root = stack == deps.options.root_namespace
     effective = effective_environment(deps, environment)
@@ -159,6 +163,20 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     # Guarded, because the new status is computed from the one that was read.
     written = await write_status(deps, environment, status, guarded=True)
     return next_configuration_check(deps, written, effective)
+
+
+async def _publish_identities(deps: Deps, environment: Environment) -> Environment:
+    """Record the chart's values ``identities``, and show them in the status for the CLI and the web pages."""
+    identities = deps.options.persons.settings
+    if identities == (environment.status.identities or NO_IDENTITIES):
+        return environment
+    root = deps.options.root_namespace
+    before = await deps.audit.rule(IDENTITIES_KIND, root, IDENTITIES_NAME)
+    baselines = [(baseline, baseline_digest(baseline, identities)) for baseline in deps.store.list(Environment, root)]
+    if entry := identities_changed(identities, root, before, baselines):
+        await deps.audit.seal(root, entry)
+    status = environment.status.with_fields(identities=None if identities == NO_IDENTITIES else identities)
+    return await write_status(deps, environment, status, guarded=True)
 
 
 def _ready_condition(

@@ -13,6 +13,7 @@ from typing import Any, Final
 import rfc8785
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
+from lockflight.api.identities import Identities
 from lockflight.api.kinds import Living
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.persons import Persons
@@ -363,6 +364,40 @@ def rule_deleted(before: AuditRecord) -> AuditEntry:
     recorded = {key: value for key, value in facts.items() if value is not None}
     return AuditEntry(
         AuditAction.RULES_CHANGED, before.spec.subject, key=DELETED_RULE_KEY, facts=recorded | {"deleted": True}
+    )
+
+
+IDENTITIES_KIND: Final = "Identities"
+IDENTITIES_NAME: Final = "identities"
+"""The subject of records about the chart's values of this name, which are a rule without an object."""
+
+
+def identities_changed(
+    identities: Identities, root: str, before: AuditRecord | None, baselines: Iterable[tuple[Living, str]]
+) -> AuditEntry | None:
+    """The audit entry for the values ``identities``; None if ``before``, their last record, has the same ones.
+
+    ``baselines`` come with the digest that their approvals must have from now on.
+    """
+    old: Mapping[str, Any] = before.spec.facts if before is not None else {}
+    spec = identities.as_written()
+    if spec == (old.get("spec") or {}):
+        return None
+    generation = int(old.get("generation", 0)) + 1
+    return AuditEntry(
+        AuditAction.RULES_CHANGED,
+        AuditSubject(kind=IDENTITIES_KIND, namespace=root, name=IDENTITIES_NAME, uid=IDENTITIES_NAME),
+        key=f"generation/{generation}",
+        facts={
+            "generation": generation,
+            "digest": canonical_digest(spec),
+            "spec": spec,
+            "diff": list(json_differences(old.get("spec") or {}, spec)),
+            "baselines": [
+                {"uid": baseline.metadata.uid, "generation": baseline.metadata.generation, "planDigest": digest}
+                for baseline, digest in baselines
+            ],
+        },
     )
 
 

@@ -4,11 +4,12 @@ import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.environment import Environment
+from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import how_to_approve, rule_approvals
@@ -113,9 +114,31 @@ def rule_digest(rule: RuleObject, promotes_from: Sequence[str] | None = None) ->
     return canonical_digest({"spec": written, "promotesFrom": list(promotes_from)})
 
 
-def last_approved_spec(rule: RuleObject | StandardChange, approved_spec: str | None, *, approved: bool) -> str | None:
+def baseline_digest(baseline: Environment, identities: Identities) -> str:
+    """The digest that approvals of a baseline refer to. They also approve the chart's values ``identities``."""
+    return canonical_digest(_approved_content(baseline, identities))
+
+
+def _approved_content(rule: RuleObject | StandardChange, identities: Identities) -> dict[str, Any]:
+    written = identities.as_written()
+    return rule_spec_as_written(rule) | ({"identities": written} if written else {})
+
+
+def identities_approved_with(rule: RuleObject | StandardChange, digest: str | None) -> Identities:
+    """The values ``identities`` that an approval of ``digest`` covers: those in the status, if it is a baseline."""
+    if isinstance(rule, Environment) and (identities := rule.status.identities):
+        return identities if digest == baseline_digest(rule, identities) else NO_IDENTITIES
+    return NO_IDENTITIES
+
+
+def last_approved_spec(
+    rule: RuleObject | StandardChange, approved_spec: str | None, *, approved: bool, digest: str | None = None
+) -> str | None:
     """The last approved spec as JSON: the current one if it is ``approved``, else ``approved_spec``."""
-    return json.dumps(rule_spec_as_written(rule), sort_keys=True, ensure_ascii=False) if approved else approved_spec
+    if not approved:
+        return approved_spec
+    content = _approved_content(rule, identities_approved_with(rule, digest))
+    return json.dumps(content, sort_keys=True, ensure_ascii=False)
 
 
 def changes_since_approval(rule: RuleObject | StandardChange) -> tuple[RuleChange, ...] | None:
@@ -123,7 +146,8 @@ def changes_since_approval(rule: RuleObject | StandardChange) -> tuple[RuleChang
     approved = rule.status.approved_spec
     if approved is None:
         return None
-    differences = json_differences(json.loads(approved), rule_spec_as_written(rule))
+    current = _approved_content(rule, identities_approved_with(rule, rule.status.plan_digest))
+    differences = json_differences(json.loads(approved), current)
     return tuple(change for row in differences for change in field_changes(row["path"], row.get("from"), row.get("to")))
 
 
@@ -150,7 +174,11 @@ def rule_statuses(snapshot: Snapshot) -> tuple[RuleStatus, ...]:
     needs, statuses = required_rule_approvals(effective), []
     for rule in rules_needing_approval(snapshot):
         own = isinstance(rule, Environment) and rule is snapshot.environment
-        digest = rule_digest(rule, effective.promotes_from if own else None)
+        digest = (
+            baseline_digest(rule, snapshot.rights.persons.settings)
+            if isinstance(rule, Environment) and not own
+            else rule_digest(rule, effective.promotes_from if own else None)
+        )
         count = rule_approvals(rule, needs, digest, snapshot.stack).count(snapshot.rights)
         statuses.append(RuleStatus(rule, digest, count))
     return tuple(statuses)

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from unicodedata import normalize
 
 from lockflight.api.environment import Environment
-from lockflight.api.identities import Identities
+from lockflight.api.identities import NO_IDENTITIES, Identities, alias_key
 
 
 class Kind(StrEnum):
@@ -166,7 +166,7 @@ def _is_short_for(one: Identity, other: Identity) -> bool:
 class Persons:
     """The built-in forms of names together with the platform team's settings."""
 
-    settings: Identities = Identities()  # It is frozen.
+    settings: Identities = NO_IDENTITIES  # It is frozen.
 
     def identify(self, name: str) -> Identity:
         """Who is behind a user name, a Git author, or an account in a ticket system."""
@@ -241,11 +241,6 @@ def persons_of(environments: Iterable[Environment | None]) -> Persons:
 def fold(name: str) -> str:
     """The name without differences in case and Unicode composition."""
     return normalize("NFKC", normalize("NFKC", name).casefold()).strip()
-
-
-def alias_key(name: str) -> str:
-    """The name as EKS would write it, so that an alias also applies to sessions."""
-    return name.lower().replace("@", "-")
 
 
 def _split_author(name: str) -> tuple[str, str]:

@@ -387,5 +387,5 @@ async def queue_unsealed(deps: Deps, add: Callable[[Key], None]) -> None:
             add(key_of(change))
     for rule in await deps.audit.rules():
         key = Key(rule.kind, rule.namespace, rule.name)
-        if rule.key != DELETED_RULE_KEY and deps.store.find(key) is None:
+        if rule.kind in RULE_KINDS and rule.key != DELETED_RULE_KEY and deps.store.find(key) is None:
             add(key)

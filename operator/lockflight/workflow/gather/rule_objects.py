@@ -29,7 +29,7 @@ from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, cale
 from lockflight.policy.calendar.freezes import approvals_to_lift
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import critical_freezes
-from lockflight.policy.gates.rules import RuleStatus, last_approved_spec, rule_digest
+from lockflight.policy.gates.rules import RuleStatus, baseline_digest, last_approved_spec, rule_digest
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.rights import Question, Rights
 from lockflight.ports.errors import PortError
@@ -61,9 +61,8 @@ async def environment_approvals(
     if environment.metadata.namespace != deps.options.root_namespace:
         digest = rule_digest(environment, effective.promotes_from)
         return await _approval_status(deps, environment, required_rule_approvals(effective), digest, None)
-    count = await _count_approvals(
-        deps, environment, merge_role_counts(baseline_rule_approvals(environment)), rule_digest(environment)
-    )
+    digest = baseline_digest(environment, deps.options.persons.settings)
+    count = await _count_approvals(deps, environment, merge_role_counts(baseline_rule_approvals(environment)), digest)
     # The previous governance stays in effect until its removal is approved.
     in_force = environment.spec.governance if count.approved or not count.count.needs else environment.status.governance
     return _status_fields(deps, count, in_force)
@@ -73,7 +72,8 @@ async def environment_rules_approved(deps: Deps, environment: Environment, effec
     """Whether the current rules of an environment and its baseline are approved, checked with fresh permissions."""
     needs = required_rule_approvals(effective)
     rules = [(environment, rule_digest(environment, effective.promotes_from))]
-    rules += [(effective.baseline, rule_digest(effective.baseline))] if effective.baseline is not None else []
+    if effective.baseline is not None:
+        rules.append((effective.baseline, baseline_digest(effective.baseline, deps.options.persons.settings)))
     for rule, digest in rules if needs else ():
         if not (await _count_approvals(deps, rule, needs, digest, fresh=True)).approved:
             return False
@@ -141,7 +141,9 @@ def _status_fields(
         "how_to_approve": status.approve_command if needs and not open_ and not status.count.rejected_by else None,
         "governance": governance,
         "observed": first_seen(rule.status.approvals, rule.status.observed, deps.clock.now()),
-        "approved_spec": last_approved_spec(rule, rule.status.approved_spec, approved=status.approved)
+        "approved_spec": last_approved_spec(
+            rule, rule.status.approved_spec, approved=status.approved, digest=status.digest
+        )
         if needs
         else None,
     }
