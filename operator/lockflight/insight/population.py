@@ -9,6 +9,8 @@ from typing import Any, Final
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Promotion
+from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON
+from lockflight.policy.terms.persons import BUILT_IN
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
 """The columns of ``people`` and ``people_in``."""
@@ -65,14 +67,22 @@ def people_in(records: Sequence[AuditRecord]) -> tuple[str, ...]:
 
 def approvers(change: Mapping[str, Any]) -> tuple[str, ...]:
     """Who approved the current plan of a change and did not withdraw the approval."""
-    last_decisions: dict[tuple[str, str], bool] = {}
+    last_decisions: dict[tuple[str, str], Mapping[str, Any]] = {}
     for entry in change.get("approvals") or ():
         if change.get("planDigest") in (None, entry.get("planDigest")):
-            principal = f" for {entry['onBehalfOf']}" if entry.get("onBehalfOf") else ""
-            last_decisions[f"{entry.get('by')}{principal}", str(entry.get("role"))] = (
-                entry.get("decision") == "Approved"
-            )
-    return tuple(f"{approver} ({role})" for (approver, role), is_approved in last_decisions.items() if is_approved)
+            last_decisions[decider(entry), str(entry.get("role"))] = entry
+    return tuple(
+        f"{' for '.join(filter(None, (str(entry.get('by')), entry.get('onBehalfOf'))))} ({role})"
+        for (_, role), entry in last_decisions.items()
+        if entry.get("decision") == "Approved"
+    )
+
+
+def decider(entry: Mapping[str, Any]) -> str:
+    """The ID of the person whose decision an entry is: as it was recorded, or else by the built-in forms of names."""
+    name, fact = (entry["onBehalfOf"], REPRESENTED_PERSON) if entry.get("onBehalfOf") else (entry.get("by"), PERSON)
+    identity = BUILT_IN.identify(str(name))
+    return str(entry.get(fact) or (identity.id if identity.is_person else name))
 
 
 def _distinct_names(*columns: Iterable[str | None]) -> tuple[str, ...]:

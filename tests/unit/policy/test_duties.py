@@ -6,6 +6,7 @@ from hypothesis import strategies as st
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.common import RoleCount
+from lockflight.insight.population import approvers
 from lockflight.policy.approvals.ballot import Authority
 from lockflight.policy.audit.chain import AuditEntry, attributed, genesis, hash_of, next_record
 from lockflight.policy.changes.lifecycle import DecisionRequest
@@ -93,6 +94,13 @@ def test_the_settings_of_the_platform_team_apply():
     assert not count(said("oidc:jenkins"), persons=BANK).by_role
     relayed = said("oidc:jenkins", on_behalf_of="alice")
     assert count(relayed, relays=("oidc:jenkins",), persons=BANK).by_role == {"cab": ("alice",)}
+
+
+def test_reports_list_a_person_once_and_not_after_a_withdrawal_under_another_name():
+    entries = [said(f"oidc:{SAM}").dump(), said(f"{CAB}/{SAM}").dump(), said("alice").dump()]
+    assert approvers({"approvals": entries}) == (f"{CAB}/{SAM} (cab)", "alice (cab)")
+    withdrawal = said("sam@home.example", "Withdrawn").dump() | {"person": SAM}
+    assert approvers({"approvals": [*entries, withdrawal]}) == ("alice (cab)",)
 
 
 def test_a_record_keeps_the_name_and_the_id_and_the_hash_covers_both():
