@@ -10,7 +10,7 @@ from lockflight.insight.audit import verify_chain
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.documents.model import Block, Document, Section, document, facts, section, table, text
 from lockflight.insight.documents.rules import changed_rules
-from lockflight.insight.population import RecordedChange, RecordedKind, count_by_kind, recorded_changes
+from lockflight.insight.population import RecordedChange, RecordedKind, count_by_kind, decider, recorded_changes
 from lockflight.insight.views.audit import left
 from lockflight.policy.audit.chain import Finding, Flaw
 
@@ -204,13 +204,16 @@ def _reviewed_by_approvers(
     in_period: Sequence[AuditRecord], all_records: Sequence[AuditRecord]
 ) -> Iterable[tuple[object, ...]]:
     """Changes whose reviewer had approved them."""
-    approved: dict[str, set[str | None]] = {}
+    approved: dict[str, set[str]] = {}
     for record in all_records:
         if record.spec.action is AuditAction.APPROVED and record.spec.subject.kind == "ChangeRequest":
-            approved.setdefault(record.spec.subject.uid, set()).add(record.spec.by)
+            approved.setdefault(record.spec.subject.uid, set()).add(
+                decider({**record.spec.facts, "by": record.spec.by})
+            )
     for record in in_period:
         spec = record.spec
-        if spec.action is AuditAction.REVIEWED and spec.by in approved.get(spec.subject.uid, ()):
+        approvers = approved.get(spec.subject.uid, ())
+        if spec.action is AuditAction.REVIEWED and decider({**spec.facts, "by": spec.by}) in approvers:
             yield spec.subject.name, spec.stack, spec.by
 
 

@@ -16,12 +16,14 @@ from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.wording import Fact, one_line, short, when
 from lockflight.policy.approvals.decisions import change_approvals
+from lockflight.policy.approvals.required import is_among
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
 from lockflight.policy.records import change_application
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
+from lockflight.policy.terms.persons import BUILT_IN, Persons, persons_of
+from lockflight.policy.terms.rights import AssumedRights
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +61,7 @@ class ChangeDiff:
     environments: tuple[EnvironmentDiff, ...]
     counted_evidence: Mapping[str, str]
     """By environment: which evidence counts there, or what is missing. Empty before the first promotion."""
+    persons: Persons = BUILT_IN
 
     def dump(self) -> Mapping[str, object]:
         """The same as data for programs."""
@@ -94,7 +97,8 @@ def change_diff(
                 drift_in(environment, application) if environment else (),
             )
         )
-    return ChangeDiff(change, release, tuple(rows), _counted_evidence(release, promotions) if release else {})
+    evidence = _counted_evidence(release, promotions) if release else {}
+    return ChangeDiff(change, release, tuple(rows), evidence, persons_of(environments.values()))
 
 
 def _counted_evidence(release: Release, promotions: Sequence[Promotion]) -> Mapping[str, str]:
@@ -256,7 +260,7 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
         parts = [part for part in (source.repository, source.revision, source.branch, source.tag) if part]
         yield Fact("source", f"{' '.join(parts)}{' by ' + ', '.join(source.authors) if source.authors else ''}")
     creator = release.metadata.creator or "an unknown user"
-    own = " (an author of this release)" if source and creator in source.authors else ""
+    own = " (an author of this release)" if source and is_among(creator, source.authors, change_diff.persons) else ""
     ignored = {
         each.type
         for each in release.spec.evidence
@@ -428,7 +432,8 @@ def approvals(change_diff: ChangeDiff) -> Iterator[str]:
     # Whether an approval counts is only shown by the gate, because it depends on current roles and delegations.
     ballot = change_approvals(change, (), (), release=change_diff.release, plan_digest=change.status.plan_digest)
     own = [entry for entry in ballot.entries if entry.on_behalf_of is None]
-    tally = replace(ballot, entries=own, void={}, valid_for=None, closes=None).count(ASSUMED_RIGHTS)
+    rights = AssumedRights(persons=change_diff.persons)
+    tally = replace(ballot, entries=own, void={}, valid_for=None, closes=None).count(rights)
     for ignored in tally.ignored:
         yield f"does not count: {ignored}"
 
