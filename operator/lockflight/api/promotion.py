@@ -26,6 +26,7 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
+from lockflight.api.coverage import Coverage
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
 from lockflight.api.replacing import MAX_REPLACED, KindAndName
@@ -366,6 +367,11 @@ class PromotionStatus(Schema):
     gates: Annotated[tuple[GateStatus, ...], Field(max_length=32)] = ()
     forecast: Forecast | None = None
     plan: PlanStatus | None = None
+    covers: Coverage | None = Field(
+        None,
+        description="Where sign-offs are required: all releases since those that ran here and in production when the "
+        "deployment began. Their authors cannot sign off.",
+    )
     execution: Execution | None = None
     components: Annotated[tuple[ComponentStatus, ...], Field(max_length=32)] = ()
     waves: Annotated[tuple[WaveStatus, ...], Field(max_length=16, json_schema_extra=keyed("cluster"))] = Field(

@@ -33,6 +33,7 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
+from lockflight.api.coverage import Contributions
 from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
@@ -555,6 +556,11 @@ class ReleaseStatus(Schema):
     back_merge: BackMerge | None = Field(None, description="For a Hotfix: set once it has been deployed to production.")
     obstacles: Annotated[tuple[Obstacle, ...], Field(max_length=32)] = Field(
         (), description="What later environments will refuse, as far as currently known."
+    )
+    contributions: Contributions = Field(
+        (),
+        description="Who made other releases of the application, so that deleting one does not let them approve it. "
+        "Kept by the releases that are running, because those cannot be deleted.",
     )
     in_use: bool = Field(
         False, description="True while the release is running in an environment or has an unfinished promotion."

@@ -55,12 +55,13 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
         "attested": _dumped(release.status.evidence) if release else None,
         "replacedFailures": _dumped(replaced_failures(release, snapshot.upstream_promotions)) if release else None,
         "authors": list(release.spec.source.authors) if release and release.spec.source else None,
+        "covers": status.covers.dump() if status.covers else None,
         "plan": status.plan.dump() if status.plan else None,
         "components": _dumped(status.components),
         "removes": list(removes),
         "mayReplace": list(release.spec.replace or ()) if release else None,
         "verdicts": _verdicts(promotion),
-        "change": _change_facts(change)
+        "change": _change_facts(_without_other_stacks(change, stack))
         if change is not None and status.change == change_name_in_stack(change, stack)
         else None,
         "rules": rules_in_force(rules),
@@ -280,7 +281,13 @@ def _change_facts(change: ChangeRequest) -> dict[str, Any]:
         "observed": _dumped(status.observed),
         "incident": spec.incident.dump() if spec.incident else None,
         "debts": _dumped(status.debts),
-    }
+    } | ({"covers": _dumped(status.covers)} if status.covers else {})
+
+
+def _without_other_stacks(change: ChangeRequest, stack: str) -> ChangeRequest:
+    """The trail of a stack does not tell what a bulk change brings to other stacks."""
+    covers = tuple(each for each in change.status.covers if each.environment.rpartition("/")[0] in ("", stack))
+    return change.with_fields(status=change.status.with_fields(covers=covers))
 
 
 def _dumped(rows: Iterable[Schema]) -> list[dict[str, Any]]:

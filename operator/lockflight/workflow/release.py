@@ -37,6 +37,7 @@ from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.gather import rule_objects
+from lockflight.workflow.gather.coverage import kept_contributions
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.passages import application_history, current_passages
 from lockflight.workflow.gather.rule_objects import ask_rights, assign_trains, calendar_of
@@ -144,6 +145,8 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
         in_use=in_use,
         legacy_evidence=legacy_evidence(release, promotions),
     )
+    kept = kept_contributions(deps, release.with_fields(status=status), effective_environments.values(), runs=running)
+    status = status.with_fields(contributions=kept)
     status, due_by = _with_back_merge(deps, release.with_fields(status=status), effective_environments)
     # Guarded, because this pins the digest, and the new status is computed from the one that was read.
     written = await write_status(deps, release, status, guarded=True)

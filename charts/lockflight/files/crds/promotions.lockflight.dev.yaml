@@ -374,6 +374,121 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              covers:
+                description: 'Where sign-offs are required: all releases since those
+                  that ran here and in production when the deployment began. Their
+                  authors cannot sign off.'
+                properties:
+                  authors:
+                    description: Creators and authors of all these releases. They
+                      cannot decide.
+                    items:
+                      description: Somebody who created releases, or is an author
+                        of their source.
+                      properties:
+                        name:
+                          description: The creator, or the author as source.authors
+                            names them.
+                          maxLength: 512
+                          type: string
+                        versions:
+                          description: Versions of the releases, lowest first. In
+                            covers, only the highest.
+                          items:
+                            maxLength: 253
+                            type: string
+                          maxItems: 1024
+                          type: array
+                      required:
+                      - name
+                      - versions
+                      type: object
+                    maxItems: 1024
+                    type: array
+                  comparisons:
+                    description: The comparison in Git with each running release that
+                      names its commit.
+                    items:
+                      description: The commits between a running release and the new
+                        one.
+                      properties:
+                        base:
+                          description: Commit or tag of the running release.
+                          maxLength: 128
+                          type: string
+                        head:
+                          description: Commit or tag of the new release.
+                          maxLength: 128
+                          type: string
+                        url:
+                          description: The comparison on the Git server. Absent if
+                            the kind of server is not known.
+                          maxLength: 1024
+                          pattern: ^https?://\S+$
+                          type: string
+                      required:
+                      - base
+                      - head
+                      type: object
+                    maxItems: 32
+                    type: array
+                  environment:
+                    description: Name of the environment. For a bulk change, stack/environment.
+                    maxLength: 253
+                    type: string
+                  moreVersions:
+                    description: Number of versions not listed.
+                    format: int64
+                    type: integer
+                  moreWorkItems:
+                    description: Number of work items not listed.
+                    format: int64
+                    type: integer
+                  since:
+                    description: Versions that were running. Empty if none was, so
+                      that all earlier releases count.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 32
+                    type: array
+                  versions:
+                    description: Versions of the releases, highest first, including
+                      those that were deleted.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 256
+                    type: array
+                  workItems:
+                    description: Work items of the releases, those of the highest
+                      version first.
+                    items:
+                      description: An entry in the scope of a release.
+                      properties:
+                        id:
+                          description: ID in the issue tracker.
+                          maxLength: 64
+                          type: string
+                        title:
+                          description: One-line summary.
+                          maxLength: 256
+                          type: string
+                        version:
+                          description: The first version that has it.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - id
+                      - title
+                      - version
+                      type: object
+                    maxItems: 256
+                    type: array
+                required:
+                - environment
+                type: object
+                x-kubernetes-map-type: atomic
               deployedAt:
                 description: When Helm had deployed all components.
                 format: date-time

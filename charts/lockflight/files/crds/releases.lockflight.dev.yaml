@@ -776,6 +776,33 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              contributions:
+                description: Who made other releases of the application, so that deleting
+                  one does not let them approve it. Kept by the releases that are
+                  running, because those cannot be deleted.
+                items:
+                  description: Somebody who created releases, or is an author of their
+                    source.
+                  properties:
+                    name:
+                      description: The creator, or the author as source.authors names
+                        them.
+                      maxLength: 512
+                      type: string
+                    versions:
+                      description: Versions of the releases, lowest first. In covers,
+                        only the highest.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 1024
+                      type: array
+                  required:
+                  - name
+                  - versions
+                  type: object
+                maxItems: 1024
+                type: array
               digest:
                 description: Digest of the release's components (name, chart, values)
                   and environments.

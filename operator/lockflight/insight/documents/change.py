@@ -26,7 +26,7 @@ from lockflight.insight.documents.model import (
     verification,
     without_commands,
 )
-from lockflight.insight.views.change import diff_command
+from lockflight.insight.views.change import coverage_rows, diff_command
 
 
 def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | None = None) -> Document:
@@ -113,7 +113,7 @@ def _request_facts(change: ChangeRequest, m: Material) -> Facts:
         ("Reverts drift", spec.revert_drift.drift if spec.revert_drift else None),
         ("Accepts drift", [f"{row.environment} {row.drift}" for row in spec.accept_drift]),
         ("References", [f"{r.system} {r.id} {r.url or ''}".strip() for r in spec.external_refs]),
-        ("Scope", _scope(change, m)),
+        *(coverage_rows(change.status.covers) if change.status.covers else [("Scope", _scope(change, m))]),
     )
 
 

@@ -11,6 +11,7 @@ from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.environment import ChangeControl, Environment, Item
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Phase, Promotion
+from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import (
     MEANING,
     Block,
@@ -72,7 +73,9 @@ def environment_history(environment: Environment, m: Material, start: datetime |
         section(
             "Verification and sign-offs", verification(promotions), attestations(promotions), sign_offs(promotions)
         ),
-        section("Changes", _changes(changes), involved(m, changes), decisions(changes)),
+        section(
+            "Changes", _changes(changes), covered_table(changes, m.stack), involved(m, changes), decisions(changes)
+        ),
         section("Freezes", _freezes(environment, m.freezes)),
         trail(records),
         zone=m.zone,

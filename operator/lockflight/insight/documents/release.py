@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import (
     MEANING,
     Block,
@@ -45,7 +46,13 @@ def release_note(release: Release, m: Material) -> Document:
         section("Content", _source(release), _components(release), _needs(release), _data(release)),
         section("Evidence", _evidence(release), _replaced_failures(release, promotions)),
         section("Deployment path", _passages(release, m), _beside(release)),
-        section("Changes and approvals", _changes(changes), involved(m, changes), decisions(changes)),
+        section(
+            "Changes and approvals",
+            _changes(changes),
+            covered_table(changes, m.stack),
+            involved(m, changes),
+            decisions(changes),
+        ),
         section(
             "Verification and sign-offs", verification(promotions), attestations(promotions), sign_offs(promotions)
         ),

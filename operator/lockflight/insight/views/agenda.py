@@ -13,7 +13,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.documents.model import Document, Facts, clean, document, section, table
-from lockflight.insight.views.change import conflicts, freezes, period, subject
+from lockflight.insight.views.change import conflicts, coverage_rows, freezes, period, subject
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.gates.rules import changes_since_approval
 
@@ -84,6 +84,7 @@ def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str
     yield "What", subject(change)
     for plan in status.plans:
         yield f"Changes in {plan.environment}", plan.summary or "not planned yet"
+    yield from coverage_rows(status.covers)
     if status.risk is not None:
         reasons = f": {'; '.join(status.risk.reasons)}" if status.risk.reasons else ""
         yield "Risk", f"{status.risk.effective.value}{reasons}"
@@ -182,6 +183,7 @@ def dump_item(change: ChangeRequest, zone: ZoneInfo) -> dict[str, object]:
         "approvals": status.approvals_summary,
         "planDigest": status.plan_digest,
         "plans": [plan.with_fields(all_changes=None).dump() for plan in status.plans],
+        "covers": [each.dump() for each in status.covers],
         "schedule": spec.schedule.dump() if spec.schedule else None,
         "conflicts": [row.dump() for row in status.conflicts],
         "nextFreeSlot": status.next_free_slot.dump() if status.next_free_slot else None,

@@ -11,6 +11,7 @@ from lockflight.api.change_records import Review
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.common import ChangeType, find
 from lockflight.api.reasons import STALLED
+from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import Document, document, section, table
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
 from lockflight.policy.changes.lifecycle import CONDITION
@@ -143,6 +144,7 @@ def minutes_document(
     deferred_rows = [
         (c.metadata.name, c.spec.title, _since_then(c, items.day, zone)) for c in deferred(items, recorded)
     ]
+    changes = {d.subject.metadata.uid: d.subject for d in recorded if isinstance(d.subject, ChangeRequest)}
     results = {
         d.subject.metadata.uid: (d.name, _phase(d.subject), d.subject.status.approvals_summary) for d in recorded
     }
@@ -150,7 +152,11 @@ def minutes_document(
         f"Change advisory board: minutes of {items.day:%Y-%m-%d}",
         f"{stacks}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
         section("Attendance", table(("Name", "Present", "Decided"), attendance, "Nobody is recorded.")),
-        section("Decisions", table(headers, rows, "No decisions were recorded on this day.")),
+        section(
+            "Decisions",
+            table(headers, rows, "No decisions were recorded on this day."),
+            covered_table(changes.values()),
+        ),
         section(
             "Reviews",
             table(

@@ -22,12 +22,14 @@ from lockflight.policy.approvals.ballot import Authority, Ballot
 from lockflight.policy.approvals.required import (
     RuleObject,
     authors_of,
+    authors_of_covered,
     barred_from_approving,
     barred_from_reviewing,
     editors_of,
     required_rule_approvals,
     rules_needing_approval,
 )
+from lockflight.policy.changes.coverage import coverage_of_target, with_coverage
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
@@ -103,8 +105,12 @@ def change_approvals_for_target(
     risk: RiskLevel = RiskLevel.LOW,
     base: str | None = None,
 ) -> Ballot[Approval]:
-    """Approvals of a change, under the rules of the promotion's environment."""
+    """Approvals of a change, under the rules of the promotion's environment.
+
+    Who made the releases that it brings there is found out again, because the status of the change may lag behind.
+    """
     effective_environments = [s.effective] if s.effective else []
+    change = with_coverage(change, coverage_of_target(s, change))
     return change_approvals(
         change,
         needs,
@@ -138,7 +144,7 @@ def sign_offs(promotion: Promotion, effective: EffectiveEnvironment | None, rele
         needs=exit_rules.sign_offs if exit_rules else (),
         generation=promotion.metadata.generation,
         plan_digest=promotion.status.plan.digest if promotion.status.plan else None,
-        barred=authors_of(release),
+        barred={**authors_of_covered(promotion.status.covers), **authors_of(release)},
         authority=Authority(namespace=promotion.metadata.namespace, verb=SIGN_OFF),
     )
 

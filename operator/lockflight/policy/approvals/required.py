@@ -8,6 +8,7 @@ from functools import lru_cache
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Meta, RoleCount, Tier
+from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import Governance
@@ -208,6 +209,16 @@ def authors_of(release: Release | None) -> Mapping[str, str]:
     return barred
 
 
+def authors_of_covered(*covers: Coverage | None) -> Mapping[str, str]:
+    """The creators and authors of all releases that a change or a promotion brings."""
+    return {
+        name: f"an author of {', '.join(author.versions)}, which the new release contains"
+        for each in filter(None, covers)
+        for author in each.authors
+        for name in _user_names(author.name)
+    }
+
+
 @lru_cache(maxsize=4096)
 def _user_names(author: str) -> tuple[str, ...]:
     """The names of a Git author: as written, such as ``Jo <jo@example>``, and the address."""
@@ -223,8 +234,8 @@ def editors_of(meta: Meta, noun: str) -> Mapping[str, str]:
 
 
 def barred_from_approving(change: ChangeRequest, release: Release | None) -> Mapping[str, str]:
-    """People who made the release, or who requested, submitted, or edited the change."""
-    barred = dict(authors_of(release))
+    """People who made any release that it covers, or who requested, submitted, or edited the change."""
+    barred = {**authors_of_covered(*change.status.covers), **authors_of(release)}
     if change.spec.requested_by:
         barred[same_person(change.spec.requested_by)] = "the requester"
     barred |= {same_person(entry.by): "who submitted it" for entry in change.status.submissions if entry.by}

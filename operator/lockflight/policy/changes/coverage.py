@@ -9,9 +9,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.coverage import (
     MAX_AUTHORS,
     MAX_LISTED,
+    MAX_VERSIONS,
     Comparison,
     Contribution,
     Coverage,
@@ -20,7 +22,7 @@ from lockflight.api.coverage import (
 from lockflight.api.release import Release
 from lockflight.policy.changes.git_links import comparison_url, is_same_repository
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.plan import HelmStatus, Plan, Revision
 from lockflight.policy.terms.versions import version_order
 
 _MAX_RUNNING: Final = 32
@@ -73,18 +75,68 @@ def coverage(
     )
 
 
-def coverage_of_target(s: Snapshot, previous: Coverage | None = None, limit: int = MAX_LISTED) -> Coverage | None:
-    """What the promotion brings, according to Helm's storage in all its clusters; None without a release."""
-    if s.release is None:
+def coverage_of_target(s: Snapshot, change: ChangeRequest) -> Coverage | None:
+    """What the promotion brings under ``change``, according to Helm's storage in all its clusters.
+
+    None if it does not deploy the release of the change in one of its environments, or if Helm's storage was not read.
+    """
+    release, environment = s.release, s.promotion.spec.environment_ref.name
+    if release is None or not isinstance(s.plan, Plan) or change.spec.removes:
         return None
+    if change.spec.release != release.metadata.name or environment not in change.spec.environments:
+        return None
+    name = f"{s.stack}/{environment}" if s.bulk_change is not None else environment
+    previous = next((each for each in change.status.covers if each.environment == name), None)
+    stacks = len(s.bulk_change.spec.releases or ()) if s.bulk_change is not None else 1
     running = running_versions(*(each.revisions for each in (s, *s.other_clusters)))
-    name = previous.environment if previous else s.promotion.spec.environment_ref.name
-    return coverage(name, s.release, s.releases_by_name, running, previous, limit)
+    if previous is not None and any(use.environment == environment for use in change.status.used_by):
+        # A further attempt or cluster: the change still covers what it has already brought.
+        others = set(running) - {*previous.since, release.spec.version}
+        if not others or not previous.since:
+            return previous
+        running = tuple(sorted({*others, *previous.since}, key=_order))
+    limit = listed_per_environment(stacks * len(change.spec.environments))
+    return coverage(name, release, s.releases_by_name, running, previous, limit)
+
+
+def with_coverage(change: ChangeRequest, covers: Coverage | None) -> ChangeRequest:
+    """The change with ``covers`` in place of what its status says about that environment."""
+    if covers is None:
+        return change
+    by_environment = {each.environment: each for each in (*change.status.covers, covers)}
+    return change.with_fields(status=change.status.with_fields(covers=tuple(by_environment.values())))
 
 
 def listed_per_environment(environments: int) -> int:
     """How many versions and work items a change lists for each of its environments, so that it stays small."""
     return min(MAX_LISTED, 2 * MAX_LISTED // max(environments, 1))
+
+
+def contributions_to_keep(
+    release: Release, releases: Mapping[str, Release], *, runs: bool, is_in_production: bool
+) -> tuple[Contribution, ...]:
+    """Who made other releases of the application, for the status of ``release``, so that deleting one frees nobody.
+
+    A release that runs cannot be deleted, and keeps all that it lacks. Until the application ``is_in_production``, it
+    keeps all others. One that no longer runs keeps only what it had of deleted releases.
+    """
+    if runs:
+        own = _lineage(release, releases)
+        known = _names_by_version(releases.values())
+        kept = {v: names for v, names in known.items() if not (is_in_production and own.contains(v))}
+        kept.pop(release.spec.version, None)
+    else:
+        existing = {each.spec.version for each in releases.values()}
+        recorded = _names_by_version((), release.status.contributions)
+        kept = {version: names for version, names in recorded.items() if version not in existing}
+    versions_by_name: dict[str, list[str]] = defaultdict(list)
+    for version in sorted(kept, key=_order):
+        for name in kept[version]:
+            versions_by_name[name].append(version)
+    return tuple(
+        Contribution(name=name, versions=tuple(versions[-MAX_VERSIONS:]))
+        for name, versions in sorted(versions_by_name.items())[:MAX_AUTHORS]
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,6 +193,7 @@ def _names_by_version(releases: Iterable[Release], recorded: Iterable[Contributi
     for release in releases:
         source, creator = release.spec.source, release.metadata.creator
         names[release.spec.version].update(filter(None, (creator, *(source.authors if source else ()))))
+        contributions += release.status.contributions
     for each in contributions:
         for version in each.versions:
             names[version].add(each.name)

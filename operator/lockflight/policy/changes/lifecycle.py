@@ -16,7 +16,6 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import reviews, sign_offs
 from lockflight.policy.approvals.required import (
     Count,
-    authors_of,
     barred_from_approving,
     is_among,
     lacks_submission,
@@ -441,8 +440,9 @@ def asked_to_sign_off(
     """The roles whose sign-off the promotion still needs."""
     if promotion.status.phase is not Phase.AWAITING_SIGN_OFF or release is None:
         return
-    count = sign_offs(promotion, effective, release).count(AssumedRights(persons=persons))
+    ballot = sign_offs(promotion, effective, release)
+    count = ballot.count(AssumedRights(persons=persons))
     needs = {need.role: need.count for need in count.needs}
     for role, _ in count.missing_roles():
         decided = frozenset(map(same_person, count.by_role.get(role, ())))
-        yield DecisionRequest(role, SIGN_OFF, needs[role] - len(decided) or 1, authors_of(release), decided)
+        yield DecisionRequest(role, SIGN_OFF, needs[role] - len(decided) or 1, ballot.barred, decided)

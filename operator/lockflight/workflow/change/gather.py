@@ -37,6 +37,7 @@ from lockflight.workflow.change.assess import Assessment as EnvironmentAssessmen
 from lockflight.workflow.change.assess import add_field_changes
 from lockflight.workflow.change.assess import assess as assess_target
 from lockflight.workflow.change.authorized import hypothetical_promotion
+from lockflight.workflow.change.coverage import covered_releases
 from lockflight.workflow.change.debts import settle_debts
 from lockflight.workflow.gather import gatherer, rule_objects, selftest
 from lockflight.workflow.gather.rule_objects import ask_rights, calendar_of, critical_date_freezes
@@ -69,7 +70,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
     with_used = {**effective, **_environments_of_uses(deps, change)}
     digest = planned.status.plan_digest
     ballot = change_approvals(
-        change, (), tuple(with_used.values()), release=release, plan_digest=digest, delegations=delegations
+        planned, (), tuple(with_used.values()), release=release, plan_digest=digest, delegations=delegations
     )
     # Other tools act on the condition of an activity without checking again, so use fresh permissions.
     rights = await ask_rights(deps, ballot.questions(deps.options.persons), fresh=change.spec.activity is not None)
@@ -102,12 +103,13 @@ async def with_plans(
     other_problems: Sequence[str],
     kept_environments: Collection[str] = (),
 ) -> tuple[ChangeRequest, tuple[str, ...]]:
-    """The change with its current plans in the status, and why some cannot be made."""
+    """The change with its current plans and what it covers in the status, and why some plans cannot be made."""
     plans, problems = plans_of(change, release, assessed, effective_environments, kept_environments)
     plans = await add_field_changes(deps, change, plans, assessed)
     problems = (*other_problems, *problems)
     digest = change_digest(plans) if plans and not problems else None
-    return change.with_fields(status=change.status.with_fields(plans=plans, plan_digest=digest)), problems
+    status = change.status.with_fields(plans=plans, plan_digest=digest, covers=covered_releases(deps, change, assessed))
+    return change.with_fields(status=status), problems
 
 
 def _with_surroundings(

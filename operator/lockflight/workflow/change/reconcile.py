@@ -1,5 +1,6 @@
 """Reconcile a ChangeRequest: gather what its status depends on, decide, and write."""
 
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -11,6 +12,7 @@ from lockflight.api.changerequest import (
     Use,
 )
 from lockflight.api.common import find
+from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import Debt
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Promotion
@@ -18,6 +20,7 @@ from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.change import (
     observed_approvals,
 )
+from lockflight.policy.changes.coverage import with_coverage
 from lockflight.policy.changes.decision import ChangeDecision, decide_change
 from lockflight.policy.changes.emergency import (
     add_debts,
@@ -31,6 +34,7 @@ from lockflight.workflow.change.gather import (
     unreachable_environments,
     with_self_test,
 )
+from lockflight.workflow.change.obstacles import set_obstacles
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, key_of
 from lockflight.workflow.runtime.status import write_status
@@ -68,7 +72,9 @@ async def reconcile(deps: Deps, change: ChangeRequest) -> datetime | None:
     if decision.needs_self_test:
         inputs = await with_self_test(deps, inputs)
         decision = decide_change(inputs, deps.clock.now())
-    return await write_change(deps, change, decision)
+    decided, recheck = await set_obstacles(deps, change.with_fields(status=decision.status))
+    retry_at = min(filter(None, (decision.retry_at, recheck)), default=None)
+    return await write_change(deps, change, replace(decision, status=decided.status, retry_at=retry_at))
 
 
 def _postponed_until(deps: Deps, change: ChangeRequest) -> datetime | None:
@@ -123,10 +129,12 @@ async def record_use(
     plan_digest: str,
     freezes: tuple[FreezeWindow, ...] = (),
     owes: tuple[Debt, ...] = (),
+    covers: Coverage | None = None,
 ) -> ChangeRequest:
     """Record that ``promotion`` uses the approval, before it deploys. It is safe to call this again.
 
-    Also records the ``freezes`` that it overrides, and the debts that an emergency ``owes`` from now on.
+    Also records the ``freezes`` that it overrides, the debts that an emergency ``owes`` from now on, and the releases
+    that it ``covers`` at this moment.
 
     Raises ConflictError if the change was modified since it was read, so that a withdrawn approval is never used.
     """
@@ -150,6 +158,7 @@ async def record_use(
         "debts": add_debts(change.status.debts, owes),
         # The change itself may not have been reconciled since the last approval.
         "observed": observed_approvals(change, use.at),
+        "covers": with_coverage(change, covers).status.covers,
         # From now on, it must not be deleted. Its phase follows up to ten seconds later.
         "in_use": True,
     }

@@ -44,6 +44,7 @@ from lockflight.api.promotion import (
 )
 from lockflight.policy.approvals.external import pending_steps
 from lockflight.policy.changes.bulk import change_name_in_stack, part_for_stack
+from lockflight.policy.changes.coverage import coverage_of_target
 from lockflight.policy.changes.emergency import is_emergency, new_debts
 from lockflight.policy.changes.override import overridden_freezes, override_record
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
@@ -61,6 +62,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change import reconcile as changes
 from lockflight.workflow.gather import gatherer, rule_objects
+from lockflight.workflow.gather.coverage import covered_by_sign_offs
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.snapshot import expected_snapshot, remember_snapshot
 from lockflight.workflow.helm.run import WAITS_FOR_HELM
@@ -243,7 +245,13 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
             passed_freezes = overridden_freezes(snapshot, deps.clock.now())
             debts = _emergency_debts(snapshot, verdicts, deps.clock.now())
             change = await changes.record_use(
-                deps, snapshot.bulk_change or change, snapshot.promotion, planned.plan.digest, passed_freezes, debts
+                deps,
+                snapshot.bulk_change or change,
+                snapshot.promotion,
+                planned.plan.digest,
+                passed_freezes,
+                debts,
+                coverage_of_target(snapshot, change),
             )
             for freeze in passed_freezes:
                 await deps.audit.seal(snapshot.stack, override_record(change, freeze, snapshot.promotion))
@@ -300,6 +308,7 @@ async def _write_intent(
         change=change_name_in_stack(snapshot.change, snapshot.stack) if snapshot.change else None,
         application=snapshot.release.spec.application if snapshot.release else None,
         release_digest=snapshot.release.status.digest if snapshot.release else None,
+        covers=covered_by_sign_offs(deps, snapshot),
         forecast=None,
         waits_for=WAITS_FOR_HELM,
     )

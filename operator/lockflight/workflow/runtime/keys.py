@@ -51,6 +51,7 @@ class Index(StrEnum):
     """The indexes of the store."""
 
     RELEASES_OF_APPLICATION = "releases of an application"
+    VERSIONS_OF_APPLICATION = "releases of an application, whatever their status"
     RELEASES_REQUIRING = "releases that require an application"
     HOTFIXES_OF_CALENDAR = "hotfixes whose deadline a calendar sets"
     PROMOTIONS_OF_RELEASE = "promotions of a release"
@@ -137,6 +138,7 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
 
 def _release_entries(release: Release) -> Iterable[tuple[Index, str]]:
     yield Index.RELEASES_OF_APPLICATION, release.spec.application
+    yield Index.VERSIONS_OF_APPLICATION, release.spec.application
     for required in release.spec.requires:
         yield Index.RELEASES_REQUIRING, required.application
     if release.status.back_merge is not None and release.status.back_merge.calendar:
@@ -264,7 +266,9 @@ def _index_outlines(obj: AnyObject | None) -> dict[tuple[Index, str, str], objec
     if obj is None:
         return {}
     relevant_part = relevant(obj)
-    return {entry: _outline(obj) if entry[0] in _LOOKUP_INDEXES else relevant_part for entry in index_entries(obj)}
+    # Of a version, only what never changes is read.
+    outlines = dict.fromkeys(_LOOKUP_INDEXES, _outline(obj)) | {Index.VERSIONS_OF_APPLICATION: obj.metadata.uid}
+    return {entry: outlines.get(entry[0], relevant_part) for entry in index_entries(obj)}
 
 
 def _outline(obj: AnyObject) -> object:

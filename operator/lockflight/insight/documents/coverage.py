@@ -1,0 +1,21 @@
+"""The table of what changes cover, for minutes and reports."""
+
+from collections.abc import Iterable
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.insight.documents.model import Block, table
+from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
+
+
+def covered_table(changes: Iterable[ChangeRequest], stack: str | None = None) -> Block | None:
+    """The releases, work items, and commits that the changes cover; of bulk changes only those of ``stack``."""
+    rows = [
+        (
+            change.metadata.name, each.environment, describe_versions(each), "; ".join(describe_work_items(each)),
+            " ".join(map(describe_comparison, each.comparisons)),
+        )
+        for change in changes
+        for each in change.status.covers
+        if stack is None or each.environment.rpartition("/")[0] in ("", stack)
+    ]  # fmt: skip
+    return table(("Change", "Environment", "Releases", "Work items", "Commits"), rows, "") if rows else None

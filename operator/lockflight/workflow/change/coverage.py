@@ -1,0 +1,34 @@
+"""Find the releases that a change covers in each of its environments."""
+
+from collections.abc import Mapping
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.coverage import Coverage
+from lockflight.policy.changes.coverage import coverage, listed_per_environment, running_versions
+from lockflight.policy.changes.risk import used_environments
+from lockflight.policy.terms.plan import PlanProblem
+from lockflight.workflow.change.assess import Assessment
+from lockflight.workflow.runtime.deps import Deps
+
+
+def covered_releases(
+    deps: Deps, change: ChangeRequest, assessed: Mapping[str, Assessment | PlanProblem]
+) -> tuple[Coverage, ...]:
+    """``status.covers``. It stays as it is where the change was used, and while it is not known what runs."""
+    if change.spec.removes:
+        return ()
+    used, limit = used_environments(change), listed_per_environment(len(change.spec.environments))
+    covers = {each.environment: each for each in change.status.covers}
+    for name, assessment in assessed.items():
+        if name not in used and isinstance(assessment, Assessment) and _knows_what_runs(assessment):
+            release, clusters = assessment.release, assessment.by_cluster.values() or (assessment,)
+            releases = deps.store.siblings(release.metadata.namespace, assessment.application)
+            running = running_versions(*(each.revisions for each in clusters))
+            covers[name] = coverage(name, release, releases, running, covers.get(name), limit)
+    return tuple(covers[name] for name in dict.fromkeys((*change.spec.environments, *sorted(used))) if name in covers)
+
+
+def _knows_what_runs(assessment: Assessment) -> bool:
+    """If Helm's storage cannot be read, there are no revisions, and a message instead of the difference."""
+    clusters = assessment.by_cluster.values() or (assessment,)
+    return all(each.revisions or not isinstance(each.delta, str) for each in clusters)

@@ -1,0 +1,54 @@
+"""Find who made the releases that a promotion brings, and keep that beyond their deletion."""
+
+from collections.abc import Collection
+
+from lockflight.api.common import Tier
+from lockflight.api.coverage import Contribution, Coverage
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Action
+from lockflight.api.release import Release
+from lockflight.policy.changes.coverage import contributions_to_keep, coverage, running_versions
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.versions import version_order
+from lockflight.workflow.gather.passages import current_targets
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+
+
+def covered_by_sign_offs(deps: Deps, s: Snapshot) -> Coverage | None:
+    """What those who sign off the promotion accept: all releases that this environment or production lacks.
+
+    A release that was here before counts, too, because it reaches production only with this one.
+    """
+    release, promotion = s.release, s.promotion
+    if release is None or s.effective is None or promotion.status.execution is not None:
+        return promotion.status.covers
+    if not _has_sign_offs(s.effective) or promotion.spec.action is Action.REMOVE:
+        return None
+    here = running_versions(*(each.revisions for each in (s, *s.other_clusters)))
+    with deps.store.without_tracking():
+        production = [e for name in s.production_environments if (e := deps.store.get(Environment, s.stack, name))]
+        targets = [target for each in production for target in current_targets(deps, each)]
+    there = {target.version for target in targets if target.application == release.spec.application}
+    running = sorted({*here, *there}, key=version_order) if there or not production else []
+    return coverage(s.effective.name, release, s.releases_by_name, running)
+
+
+def kept_contributions(
+    deps: Deps, release: Release, environments: Collection[EffectiveEnvironment], *, runs: bool
+) -> tuple[Contribution, ...]:
+    """``status.contributions`` of a release. It is empty in a stack in which nobody approves or signs off."""
+    decides = any(each.spec.change_control is not None or _has_sign_offs(each) for each in environments)
+    if not decides or not (runs or release.status.contributions):
+        return ()
+    stack, application = release.metadata.namespace, release.spec.application
+    others = deps.store.by_index(Release, Index.VERSIONS_OF_APPLICATION, stack, application)
+    production = {each.name for each in environments if each.spec.tier is Tier.PRODUCTION}
+    releases = {each.metadata.name: each for each in (*others, release)}
+    passages = (passage for each in releases.values() for passage in each.status.environments)
+    is_in_production = not production or any(passage.name in production for passage in passages)
+    return contributions_to_keep(release, releases, runs=runs, is_in_production=is_in_production)
+
+
+def _has_sign_offs(effective: EffectiveEnvironment) -> bool:
+    return effective.spec.exit is not None and bool(effective.spec.exit.sign_offs)

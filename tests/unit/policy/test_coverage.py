@@ -1,0 +1,89 @@
+"""Which releases a deployment covers."""
+
+from typing import Any
+
+import pytest
+
+from lockflight.api.release import Release
+from lockflight.policy.changes.coverage import contributions_to_keep, coverage, describe_versions, describe_work_items
+
+
+def release(version: str, **spec: Any) -> Release:
+    source = {"repository": "git@github.com:bank/app.git", "tag": f"v{version}", "authors": [f"author of {version}"]}
+    body = {
+        "application": "app",
+        "version": version,
+        "chart": {"oci": "oci://registry.example/app", "version": "1.0.0"},
+        "source": source,
+        "scope": [{"id": f"PAY-{version.replace('+', '-')}", "title": "work"}],
+    }
+    return Release.model_validate({"metadata": {"name": version, "namespace": "app"}, "spec": body | spec})
+
+
+def by_name(*releases: Release) -> dict[str, Release]:
+    return {each.metadata.name: each for each in releases}
+
+
+RELEASES = by_name(
+    release("0.9.0"),
+    release("1.0.0"),
+    release("1.0.1", type="Hotfix", basedOn={"name": "1.0.0"}),
+    release("1.1.0"),
+    release("1.1.1", type="Hotfix", basedOn={"name": "1.0.1"}),
+    release("1.2.0-rc.1"),
+    release("1.2.0", includes=["1.0.1"]),
+    release("1.2.0+cfg.1", type="Config", basedOn={"name": "1.2.0"}),
+    release("1.2.0+cfg.2", type="Config", basedOn={"name": "1.2.0"}),
+    release("1.10.0"),
+)
+
+
+@pytest.mark.parametrize(
+    ("running", "new", "expected"),
+    [
+        ("1.0.0", "1.2.0", "1.2.0 1.2.0-rc.1 1.1.1 1.1.0 1.0.1"),
+        pytest.param("", "1.0.0", "1.0.0 0.9.0", id="nothing runs"),
+        pytest.param("1.2.0 1.0.1", "1.2.0", "1.2.0 1.2.0-rc.1 1.1.1 1.1.0", id="the oldest cluster counts"),
+        pytest.param("1.2.0", "1.0.0", "1.0.0", id="going back"),
+        pytest.param("1.2.0", "1.2.0", "1.2.0", id="the same again"),
+        pytest.param("1.0.0", "1.1.1", "1.1.1 1.0.1", id="a hotfix lacks what came after its base"),
+        pytest.param("1.1.1", "1.2.0-rc.1", "1.2.0-rc.1 1.1.0", id="so does one that runs"),
+        pytest.param("1.2.0", "1.2.0+cfg.2", "1.2.0+cfg.2 1.2.0+cfg.1", id="configuration"),
+        pytest.param("1.2.0-rc.1", "1.2.0+cfg.1", "1.2.0+cfg.1 1.2.0", id="configuration with its base"),
+        pytest.param("1.2.0+cfg.1", "1.10.0", "1.10.0 1.2.0+cfg.2", id="by number, not by text"),
+        pytest.param("1.1.5", "1.2.0", "1.2.0 1.2.0-rc.1", id="the running release was deleted"),
+    ],
+)
+def test_covered_versions(running: str, new: str, expected: str) -> None:
+    covers = coverage("production", RELEASES[new], RELEASES, running.split())
+    assert list(covers.versions) == expected.split()
+    assert {author.name for author in covers.authors} == {f"author of {version}" for version in expected.split()}
+    assert [item.version for item in covers.work_items] == expected.split()
+
+
+def test_there_is_a_comparison_with_each_running_release_but_none_for_going_back() -> None:
+    covers = coverage("production", RELEASES["1.1.0"], RELEASES, ["0.9.0", "1.0.0", "1.2.0"])
+    assert [each.url for each in covers.comparisons] == [
+        "https://github.com/bank/app/compare/v0.9.0...v1.1.0",
+        "https://github.com/bank/app/compare/v1.0.0...v1.1.0",
+    ]
+
+
+def test_after_a_move_to_another_repository_only_the_commits_are_named() -> None:
+    new = release("2.0.0", source={"repository": "https://gitlab.com/bank/app", "revision": "5d6e7f8"})
+    (comparison,) = coverage("production", new, RELEASES, ["1.0.0"]).comparisons
+    assert (comparison.base, comparison.head, comparison.url) == ("v1.0.0", "5d6e7f8", None)
+
+
+def test_of_hundreds_of_releases_all_authors_count_and_the_rest_is_cut() -> None:
+    releases = by_name(*(release(f"1.{minor}.0") for minor in range(601)))
+    covers = coverage("production", releases["1.600.0"], releases, ["1.0.0"])
+    assert len(covers.authors) == 600
+    assert describe_versions(covers).endswith("1.591.0 and 590 more (since 1.0.0)")
+    assert describe_work_items(covers, 1) == ["PAY-1.600.0 work (1.600.0)", "and 599 more"]
+    assert type(covers).model_validate(covers.dump()) == covers
+
+
+def test_the_running_release_keeps_only_what_it_lacks() -> None:
+    kept = contributions_to_keep(RELEASES["1.2.0+cfg.1"], RELEASES, runs=True, is_in_production=True)
+    assert [each.versions for each in kept] == [("1.10.0",), ("1.2.0+cfg.2",)]
