@@ -15,6 +15,7 @@ import aiohttp
 from kubernetes.aio import config as kube_config
 from kubernetes.aio.client import ApiClient, Configuration
 
+from lockflight.adapters.kubeconfig_files import load_kubeconfig
 from lockflight.api.schema import read_json
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
@@ -368,14 +369,14 @@ async def read_configuration(kubeconfig: str | None) -> Configuration:
     path = kubeconfig or os.environ.get("KUBECONFIG")
     try:
         if path:
-            await kube_config.load_kube_config(  # type: ignore[no-untyped-call]
-                config_file=path, client_configuration=configuration, persist_config=False
+            await kube_config.load_kube_config_from_dict(  # type: ignore[no-untyped-call]
+                load_kubeconfig(path).document, client_configuration=configuration
             )
         else:
             kube_config.load_incluster_config(configuration)  # type: ignore[no-untyped-call]
-    except (kube_config.ConfigException, OSError) as problem:
-        msg = f"no valid credentials for a cluster ({path or 'no KUBECONFIG, not in a pod'}): {problem}"
-        raise PortError(msg) from problem
+    except (kube_config.ConfigException, OSError, ValueError) as error:
+        msg = f"no valid credentials for a cluster ({path or 'no KUBECONFIG, not in a pod'}): {error}"
+        raise PortError(msg) from error
     configuration.proxy = configuration.proxy or proxy_for(configuration.host)
     return configuration
 

@@ -304,7 +304,9 @@ def _cause(problem: BaseException) -> str:
 def _connect(kubeconfig: str | None, context: str | None) -> tuple[str, "ApiClient"]:
     from kubernetes.client import ApiClient, Configuration
     from kubernetes.config import ConfigException, load_incluster_config
-    from kubernetes.config.kube_config import list_kube_config_contexts, load_kube_config
+    from kubernetes.config.kube_config import load_kube_config_from_dict
+
+    from lockflight.adapters.kubeconfig_files import ContextError, KubeconfigFileError, load_kubeconfig
 
     settings = Configuration()
     files = kubeconfig or os.environ.get("KUBECONFIG") or str(Path.home() / ".kube" / "config")
@@ -320,19 +322,17 @@ def _connect(kubeconfig: str | None, context: str | None) -> tuple[str, "ApiClie
             )
             raise UnreachableError(msg)
         else:
-            contexts, current = list_kube_config_contexts(files)  # type: ignore[no-untyped-call]
-            selected = next((c for c in contexts if c["name"] == context), None) if context else current
-            if selected is None:
-                names = ", ".join(sorted(c["name"] for c in contexts)) or "none"
-                msg = f"context {context!r} is not in {files}: choose one of: {names}"
-                raise click.UsageError(msg)
-            namespace = selected["context"].get("namespace") or "default"
-            load_kube_config(  # type: ignore[no-untyped-call]
-                files, context=selected["name"], client_configuration=settings, persist_config=False
-            )
-    except ConfigException as problem:
-        msg = f"{files} cannot be used: {problem}"
-        raise UnreachableError(msg) from problem
+            loaded = load_kubeconfig(files, context)
+            namespace = loaded.namespace
+            load_kube_config_from_dict(loaded.document, client_configuration=settings)  # type: ignore[no-untyped-call]
+    except ContextError as error:
+        raise click.UsageError(str(error)) from error
+    except KubeconfigFileError as error:
+        raise UnreachableError(str(error)) from error
+    except (ConfigException, ValueError, TypeError, AttributeError) as error:
+        # The library does not check types, or that data is base64.
+        msg = f"{files} cannot be used: {error}"
+        raise UnreachableError(msg) from error
     # No retries, so that people do not have to wait for the error.
     settings.retries = 0
     return namespace, ApiClient(configuration=settings)

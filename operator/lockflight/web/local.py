@@ -13,6 +13,7 @@ from kubernetes.aio import config as kube_config
 from kubernetes.aio.client import ApiClient, Configuration
 
 from lockflight.adapters.api_client import KubeClient
+from lockflight.adapters.kubeconfig_files import KubeconfigFileError, load_kubeconfig
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.web.entrance import LocalEntrance
 from lockflight.web.objects import Objects
@@ -39,13 +40,14 @@ async def connect(access: Access, now: Callable[[], datetime]) -> KubeClient:
     """A client that renews its credentials as kubectl does. Raises PortError."""
     configuration = Configuration()
     try:
-        loader = await kube_config.load_kube_config(  # type: ignore[no-untyped-call]
-            config_file=access.kubeconfig, context=access.context, client_configuration=configuration,
-            persist_config=False,
-        )  # fmt: skip
-    except (kube_config.ConfigException, OSError) as problem:
-        msg = f"{access.kubeconfig} cannot be used: {problem}"
-        raise PortError(msg) from problem
+        loader = await kube_config.load_kube_config_from_dict(  # type: ignore[no-untyped-call]
+            load_kubeconfig(access.kubeconfig, access.context).document, client_configuration=configuration
+        )
+    except KubeconfigFileError as error:
+        raise PortError(str(error)) from error
+    except (kube_config.ConfigException, OSError, ValueError) as error:
+        msg = f"{access.kubeconfig} cannot be used: {error}"
+        raise PortError(msg) from error
     configuration.refresh_api_key_hook = _renewal(loader, now)  # type: ignore[assignment]
     api = ApiClient(configuration)
     api.user_agent = "lockflight-ui"
@@ -69,11 +71,9 @@ def _renewal(loader: Any, now: Callable[[], datetime]) -> Callable[[Configuratio
 def namespace_of(access: Access) -> str | None:
     """The namespace of the kubeconfig's context; None if there is no such file or context."""
     try:
-        contexts, current = kube_config.list_kube_config_contexts(access.kubeconfig)  # type: ignore[no-untyped-call]
-    except (kube_config.ConfigException, OSError):
+        return load_kubeconfig(access.kubeconfig, access.context).namespace
+    except KubeconfigFileError:
         return None
-    chosen = next((each for each in contexts if each["name"] == access.context), None) if access.context else current
-    return str(chosen["context"].get("namespace") or "default") if chosen else None
 
 
 async def run(

@@ -1,0 +1,108 @@
+"""Reads and merges kubeconfig files like kubectl.
+
+The Kubernetes library's own reader knows only UTF-8, needs a ``current-context`` even if another one is chosen, and of
+several files takes the last one's ``current-context``, where kubectl takes the first: commands would go to another
+cluster than kubectl's.
+"""
+
+import os
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Final
+
+from lockflight.policy.plans.values_file import NotAMappingError, read_values_file
+from lockflight.policy.plans.yaml import YamlError
+
+MAX_BYTES: Final = 16 * 2**20
+_SECTIONS: Final = {"clusters": "cluster", "users": "user", "contexts": "context"}
+_PATHS: Final = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
+"""Fields with a path, which is relative to the file that contains it."""
+
+
+class KubeconfigFileError(ValueError):
+    """A kubeconfig cannot be used. The message names the file and quotes no credentials."""
+
+
+class ContextError(KubeconfigFileError):
+    """No context is chosen, or one that does not exist."""
+
+
+@dataclass(frozen=True, slots=True)
+class Kubeconfig:
+    """One context of a kubeconfig."""
+
+    namespace: str
+    document: dict[str, Any] = field(repr=False)
+    """A kubeconfig with only this context, its cluster, and its user, for ``load_kube_config_from_dict``."""
+
+
+def load_kubeconfig(files: str, context: str | None = None) -> Kubeconfig:
+    """The chosen or current context in ``files``, which is a list like KUBECONFIG. Raises KubeconfigFileError."""
+    paths = [path for part in files.split(os.pathsep) if part and (path := Path(part).expanduser()).exists()]
+    if not paths:
+        msg = f"no kubeconfig at {files}"
+        raise KubeconfigFileError(msg)
+    merged: dict[str, dict[str, dict[str, Any]]] = {section: {} for section in _SECTIONS}
+    for path in paths:
+        content = _read(path)
+        context = context or str(content.get("current-context") or "")
+        for section, entries in merged.items():
+            for name, entry in _entries(content, section, path):
+                entries.setdefault(name, entry)
+    if not context or context not in merged["contexts"]:
+        wrong = f"context {context!r} is not in {files}" if context else f"{files} has no current-context"
+        msg = f"{wrong}: with --context, choose one of: {', '.join(sorted(merged['contexts'])) or 'none'}"
+        raise ContextError(msg)
+    chosen = merged["contexts"][context]
+    cluster, user = (str(chosen.get(key) or "") for key in ("cluster", "user"))
+    if not isinstance(merged["clusters"].get(cluster, {}).get("server"), str):
+        # The library would connect to localhost.
+        msg = f"{files}: context {context!r} names the cluster {cluster!r}, which is missing or has no server"
+        raise KubeconfigFileError(msg)
+    document = {
+        "current-context": context,
+        "contexts": [{"name": context, "context": {"cluster": cluster, "user": user}}],
+        "clusters": [{"name": cluster, "cluster": merged["clusters"][cluster]}],
+        "users": [{"name": user, "user": merged["users"].get(user, {})}],
+    }
+    return Kubeconfig(str(chosen.get("namespace") or "default"), document)
+
+
+def _read(path: Path) -> Mapping[str, Any]:
+    try:
+        with path.open("rb") as file:
+            content = file.read(MAX_BYTES + 1)
+    except OSError as error:
+        msg = f"{path} cannot be read: {error.strerror}"
+        raise KubeconfigFileError(msg) from error
+    if len(content) > MAX_BYTES:
+        msg = f"{path} is not a kubeconfig: it is larger than {MAX_BYTES // 2**20} MiB"
+        raise KubeconfigFileError(msg)
+    try:
+        return read_values_file(content)
+    except NotAMappingError:
+        msg = f"{path} is not a kubeconfig: it has no clusters, users, and contexts"
+        raise KubeconfigFileError(msg) from None
+    except YamlError as error:
+        msg = f"{path} is not valid YAML{f', line {error.line}' if error.line else ''}: {error}"
+        raise KubeconfigFileError(msg) from None
+
+
+def _entries(content: Mapping[str, Any], section: str, path: Path) -> Iterator[tuple[str, dict[str, Any]]]:
+    entries, key = content.get(section) or [], _SECTIONS[section]
+    for entry in entries if isinstance(entries, list) else [None]:
+        if not isinstance(entry, dict) or not isinstance(entry.get(key) or {}, dict):
+            msg = f"{path}: {section} must be a list of entries with name and {key}"
+            raise KubeconfigFileError(msg)
+        yield str(entry.get("name") or ""), _with_absolute_paths(entry.get(key) or {}, path.absolute().parent)
+
+
+def _with_absolute_paths(entry: Mapping[str, Any], folder: Path) -> dict[str, Any]:
+    resolved = {key: value for key, value in entry.items() if value is not None}
+    resolved |= {key: str(folder / str(entry[key])) for key in _PATHS if entry.get(key)}
+    plugin = entry.get("exec")
+    # A command without a folder is looked for on the PATH.
+    if isinstance(plugin, dict) and os.sep in (command := str(plugin.get("command", ""))):
+        resolved["exec"] = {**plugin, "command": str(folder / command)}
+    return resolved
