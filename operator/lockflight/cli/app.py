@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from lockflight.cli.commands import GlobalOption
+
 if TYPE_CHECKING:
     from lockflight.cli.client import Api
 
@@ -104,7 +106,13 @@ def global_options(command: F, *, hidden: bool = False) -> F:
 
 
 def _common(field_name: str, *, hidden: bool) -> dict[str, Any]:
-    return {"expose_value": False, "callback": _choose(field_name), "hidden": hidden, "is_eager": True}
+    return {
+        "cls": GlobalOption,
+        "expose_value": False,
+        "callback": _choose(field_name),
+        "hidden": hidden,
+        "is_eager": True,
+    }
 
 
 def command_options(command: F) -> F:

@@ -1,7 +1,8 @@
 """Click commands that are imported only when they are called, their usage errors, and the exit codes."""
 
+import copy
 import importlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from difflib import get_close_matches
 from typing import IO, Any
@@ -61,6 +62,44 @@ _FEW = 12
 """An error message lists the commands of a group up to this number."""
 
 
+class GlobalOption(click.Option):
+    """An option that is allowed before and after a command's name. As in kubectl, the last value counts."""
+
+
+def check_repeated_options(ctx: click.Context, args: Sequence[str]) -> None:
+    """Raise click.UsageError if an option that takes one value is given two; Click would drop the first.
+
+    Global options only warn, because aliases and wrappers of kubectl rely on overriding them.
+    """
+    parameters = [copy.copy(parameter) for parameter in ctx.command.get_params(ctx)]
+    options = [option for option in parameters if isinstance(option, click.Option) and not option.multiple]
+    for option in options:
+        option.multiple = True
+    parser = click.Command(ctx.command.name, params=parameters, add_help_option=False).make_parser(ctx)
+    try:
+        given, _, _ = parser.parse_args(list(args))
+    except click.UsageError:
+        return  # The command's own parser reports it.
+    for option in options:
+        values = list(dict.fromkeys(given.get(option.name or "", ())))
+        name = max(option.opts, key=len)
+        if isinstance(option, GlobalOption):
+            earlier = ctx.meta.setdefault(f"{__name__}.{option.name}", [])
+            for value in values:
+                if earlier and earlier[-1] != value:
+                    click.echo(f"warning: {name} {value} replaces {name} {earlier[-1]}", err=True)
+                earlier.append(value)
+        elif len(values) > 1 and option.is_flag:
+            flags = [
+                flag for other in options if other.name == option.name for flag in (*other.opts, *other.secondary_opts)
+            ]
+            msg = f"{' and '.join(flags)} contradict each other: give one of them"
+            raise click.UsageError(msg, ctx)
+        elif len(values) > 1:
+            msg = f"{name} takes one value, but is given {len(values)}: give it once"
+            raise click.UsageError(msg, ctx)
+
+
 class Command(click.Command):
     """A command whose usage line contains the required options."""
 
@@ -76,7 +115,9 @@ class Command(click.Command):
         return [*arguments, *required, *([self.options_metavar] if self.options_metavar else [])]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Suggest the option whose name begins like the unknown one."""
+        """Refuse repeated options, and suggest the option whose name begins like an unknown one."""
+        if not ctx.resilient_parsing:
+            check_repeated_options(ctx, args)
         try:
             return super().parse_args(ctx, args)
         except click.NoSuchOption as problem:
@@ -123,7 +164,9 @@ class Group(click.Group):
             formatter.write_dl(rows)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Show the correct position of an option that was given before its command."""
+        """Refuse repeated options, and show the correct position of one that was given before its command."""
+        if not ctx.resilient_parsing:
+            check_repeated_options(ctx, args)
         try:
             return super().parse_args(ctx, args)
         except click.NoSuchOption as problem:

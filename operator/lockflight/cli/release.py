@@ -271,7 +271,11 @@ def source(version: str, options: dict[str, Any], *, from_git: bool) -> Source |
 
 def scope(texts: Sequence[str], *, from_git: bool) -> tuple[ScopeItem, ...]:
     """The work items from options and commits. Raises click.UsageError and pydantic.ValidationError."""
-    items = dict(pair(text, "--scope") for text in texts)
+    items: dict[str, str] = {}
+    for key, title in (pair(text, "--scope") for text in texts):
+        if items.setdefault(key, title) != title:
+            msg = f"--scope gives {key} two titles: give one"
+            raise click.UsageError(msg)
     for key, title in read_scope() if from_git else ():
         items.setdefault(key, title)
     return tuple(ScopeItem(id=key, title=title) for key, title in items.items())
