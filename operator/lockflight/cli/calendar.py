@@ -28,7 +28,7 @@ from lockflight.insight.views.train import NoSuchTrain, TrainView, find_train, t
 from lockflight.insight.views.train_rows import APPLICATION_HEADERS, OTHER_HEADERS, application_lines, other_rows
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import Entry, Schedule, build_schedule
-from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.times import InvalidTime, read_day
 from lockflight.policy.changes import bulk
 
 _FEED_MONTHS = 12
@@ -114,7 +114,7 @@ def _month(text: str | None, today: date) -> date:
     if text is None:
         return today.replace(day=1)
     try:
-        return date.fromisoformat(f"{text}-01")
+        return read_day(f"{text}-01")
     except ValueError as problem:
         msg = f"{text!r} is not a month: write one such as 2026-12"
         raise click.UsageError(msg) from problem

@@ -11,7 +11,7 @@ import click
 import yaml
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Reason, parse_duration
+from lockflight.api.common import Reason
 from lockflight.api.delegation import Delegation, DelegationSpec
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -39,6 +39,7 @@ from lockflight.cli.options import (
     changes_argument,
     comment_option,
     confirm,
+    parse_moment,
     promotion_argument,
     role_option,
     yes_option,
@@ -404,7 +405,7 @@ def delegate_to(
                 "to": deputy,
                 "roles": list(roles),
                 "start": begins,
-                "end": _end_delegation(end, begins),
+                "end": _instant("--end", end, begins),
                 "reason": reason,
             }
         )
@@ -429,20 +430,10 @@ def revoke_delegation(app: App, name: str, reason: str) -> None:
     output.show_object(app, ended, DELEGATION.plural, "revoked")
 
 
-def _end_delegation(text: str, start: datetime) -> datetime:
-    try:
-        return start + parse_duration(text)
-    except ValueError:
-        return _instant("--end", text)
-
-
-def _instant(option: str, text: str) -> datetime:
-    try:
-        instant = datetime.fromisoformat(text)
-    except ValueError as problem:
-        msg = f"{option} {text!r}: write RFC 3339 such as 2026-12-01T00:00:00Z"
-        raise click.UsageError(msg) from problem
+def _instant(option: str, text: str, start: datetime | None = None) -> datetime:
+    advice = "write RFC 3339 such as 2026-12-01T00:00:00Z"
+    instant = parse_moment(option, text, advice, start)
     if instant.tzinfo is None:
-        msg = f"{option} {text!r} has no offset: write RFC 3339 such as 2026-12-01T00:00:00Z"
+        msg = f"{option} {text!r} has no offset: {advice}"
         raise click.UsageError(msg)
     return instant.astimezone(UTC)

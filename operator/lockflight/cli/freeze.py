@@ -1,12 +1,12 @@
 """``freeze``, ``hold``, and ``unhold``: pause promotions, and let them continue."""
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
 
-from lockflight.api.common import ChangeType, Reason, Tier, parse_duration
+from lockflight.api.common import ChangeType, Reason, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import Exempt, FreezeWindow, FreezeWindowSpec, OnRunning, Override, Selector
 from lockflight.api.kinds import ENVIRONMENT, FREEZE_WINDOW, RELEASE
@@ -15,7 +15,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
 from lockflight.cli.commands import Command, Group
 from lockflight.cli.objects import create, edit, first_problem, list_all, parse
-from lockflight.cli.options import ROOT, complete_environments, complete_releases
+from lockflight.cli.options import ROOT, complete_environments, complete_releases, parse_moment
 from lockflight.cli.stack_objects import calendars_of_stack, objects_in_root
 from lockflight.insight.views.wording import when
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
@@ -204,21 +204,8 @@ def _wall(instant: datetime) -> str:
 
 def _end(text: str, start: datetime, zone: ZoneInfo) -> str:
     """The end as local time. A duration is elapsed time, regardless of daylight saving changes."""
-    try:
-        elapsed: timedelta = parse_duration(text)
-    except ValueError:
-        pass
-    else:
-        utc = start.astimezone(ZoneInfo("UTC")) + elapsed
-        return _wall(utc.astimezone(zone))
-    try:
-        wall = datetime.fromisoformat(text)
-    except ValueError as problem:
-        msg = f"--end {text!r}: write 2026-12-24T18:00 or a duration such as 4h"
-        raise click.UsageError(msg) from problem
-    if wall.tzinfo is not None:
-        wall = wall.astimezone(zone)
-    return _wall(wall)
+    end = parse_moment("--end", text, "write 2026-12-24T18:00 or a duration such as 4h", start)
+    return _wall(end.astimezone(zone) if end.tzinfo else end)
 
 
 _held_environment = click.option(

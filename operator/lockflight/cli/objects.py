@@ -109,12 +109,27 @@ def manifest(
     }
 
 
+_ADVICE = {
+    "^[a-z0-9]([-a-z0-9": "{} is not a valid name: use lower-case letters, digits, and -, such as mobile-api",
+    "^sha256:": "{} is not a digest: write sha256: and 64 hexadecimal digits",
+    "^([0-9]{1,4}[wd]": "{} is not a duration: use numbers with w, d, h, m or s, such as 24h or 2w",
+    "^[12][0-9]{3}-": "{} is not a time: write one such as 2026-12-01T09:00:00+01:00",
+    "^https?://": "write an address that begins with https://, without spaces or a password",
+    r"\S": "it must not be empty",
+}
+"""What to say instead of a regular expression, by its beginning."""
+
+
 def first_problem(problem: Any) -> str:
     """The first error of a pydantic ValidationError, as ``field: what is wrong``."""
     error = problem.errors()[0]
     field = ".".join(str(part) for part in error["loc"])
     if error["type"] == "string_pattern_mismatch" and field.endswith("version"):
         return f"{field}: {error['input']!r} is not a semantic version, such as 1.4.0"
+    if error["type"] == "string_pattern_mismatch":
+        pattern = error["ctx"]["pattern"]
+        if advice := next((text for start, text in _ADVICE.items() if pattern.startswith(start)), None):
+            return f"{field}: {advice.format(repr(error['input']))}"
     return f"{field}: {error['msg']}" if field else str(error["msg"])
 
 

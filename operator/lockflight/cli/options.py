@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable
-from datetime import UTC, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from typing import Any, TypeVar
 
 import click
@@ -11,6 +11,7 @@ from click.shell_completion import CompletionItem
 from lockflight.api.common import Label, parse_duration
 from lockflight.api.kinds import CHANGE_REQUEST, ENVIRONMENT, PROMOTION, RELEASE, Kind
 from lockflight.cli.app import App
+from lockflight.policy.calendar.times import YEARS
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -65,19 +66,54 @@ changes_argument = click.argument(
 )
 
 
+_EARLIEST, _LATEST = datetime(YEARS.start, 1, 1, tzinfo=UTC), datetime(YEARS.stop, 1, 1, tzinfo=UTC)
+
+
 def parse_time(text: str, *, last: bool = False) -> datetime:
-    """Parse a date in UTC, or a time with offset. With ``last``, a date means its end. Raises UsageError."""
+    """Parse a date in UTC, or a time with offset. With ``last``, a date means its end. Raises UsageError.
+
+    Dates such as 9999-12-31, with which people leave a period open, become the limit of ``YEARS``.
+    """
     try:
-        instant = datetime.fromisoformat(text)
-    except ValueError as problem:
+        # RFC 3339 allows a lower-case t and z.
+        instant = datetime.fromisoformat(text.upper())
+    except ValueError as error:
         msg = f"{text!r}: write a date such as 2026-12-01, or a time such as 2026-12-01T09:00:00+01:00"
-        raise click.UsageError(msg) from problem
-    if "T" not in text and " " not in text:
+        raise click.UsageError(msg) from error
+    if instant.year not in YEARS:
+        return _EARLIEST if instant.year < YEARS.start else _LATEST
+    if _is_date(text):
         return datetime.combine(instant.date(), time(), UTC) + timedelta(days=1 if last else 0)
     if instant.tzinfo is None:
         msg = f"{text!r} has no offset: write 2026-12-01T09:00:00+01:00"
         raise click.UsageError(msg)
     return instant.astimezone(UTC)
+
+
+def _is_date(text: str) -> bool:
+    try:
+        date.fromisoformat(text.upper())
+    except ValueError:
+        return False
+    return True
+
+
+def parse_moment(option: str, text: str, advice: str, start: datetime | None = None) -> datetime:
+    """Parse a time, with or without offset, or a duration after ``start`` if there is one. Raises UsageError."""
+    try:
+        try:
+            moment = datetime.fromisoformat(text.upper())
+        except ValueError:
+            if start is None:
+                raise
+            moment = start.astimezone(UTC) + parse_duration(text)
+    except (ValueError, OverflowError) as error:
+        msg = f"{option} {text!r}: {advice}"
+        raise click.UsageError(msg) from error
+    if moment.year not in YEARS:
+        msg = f"{option} {text!r} is not between the years {YEARS[0]} and {YEARS[-1]}"
+        raise click.UsageError(msg)
+    return moment
 
 
 def confirm(app: App, question: str, *, yes: bool) -> bool:

@@ -11,6 +11,7 @@ from lockflight.cli.yaml_output import dump_documents
 from lockflight.policy.plans.values import ValuesSourceError, parse_values
 from lockflight.policy.plans.values_file import read_values_file, write_values_file
 from lockflight.policy.plans.yaml import YamlError, read_document
+from tests.exploring import examples
 
 TEXT = "image:\n  tag: v1\ntitle: 🔥 Füße\n"
 VALUES = {"image": {"tag": "v1"}, "title": "🔥 Füße"}
@@ -87,3 +88,27 @@ ANY_TEXT = st.text(st.characters(codec="utf-8")) | st.text("0123456789exoy._+-\x
 def test_written_values_are_read_unchanged(values: dict[str, Any]) -> None:
     assert read_values_file(write_values_file(values)) == values
     assert read_document(dump_documents([values])) == values
+
+
+_PIECES = [
+    "a", "1e999", "0x", "9" * 5000, ": ", ":", "- ", "? ", "\n", "\r", "  ", "\t", "---", "...", "%YAML 1.1",
+    "&x ", "*x", "<<: ", "!!int ", "!!float ", "!!binary ", "!!set ", "!x ", "|", ">9", "[", "]", "{", "}", ",", "'",
+    '"', "\\U00110000", "\\ud800", "\\x00", "\x00", "\x85", "\ufeff", "~", ".nan", "2026-02-30", "#", "%TAG ! !",
+]  # fmt: skip
+
+
+@examples(400)
+@given(
+    st.builds(
+        str.encode,
+        st.lists(st.sampled_from(_PIECES), max_size=12).map("".join),
+        st.sampled_from(["utf-8", "utf-16", "utf-16-le", "utf-32"]),
+    )
+    | st.binary(max_size=30)
+)
+def test_any_file_is_read_or_refused_with_a_cause(content: bytes) -> None:
+    try:
+        values = read_values_file(content)
+    except YamlError:
+        return
+    assert read_values_file(write_values_file(values)) == values

@@ -219,7 +219,7 @@ def _period(start: str, end: str) -> tuple[datetime, datetime]:
 
 def _quarter(text: str | None, now: datetime, zone: ZoneInfo) -> tuple[datetime, datetime]:
     """The beginning and end of a quarter such as 2027-Q1; for None, of the last complete one."""
-    match = re.fullmatch(r"([0-9]{4})-?[Qq]([1-4])", text) if text else None
+    match = re.fullmatch(r"([12][0-9]{3})-?[Qq]([1-4])", text) if text else None
     if text and match is None:
         msg = f"{text!r} is not a quarter: write one such as 2027-Q1"
         raise click.UsageError(msg)

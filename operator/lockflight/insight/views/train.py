@@ -17,7 +17,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.insight.views.train_tasks import Task, TrainTasks
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
-from lockflight.policy.calendar.times import load_time_zone
+from lockflight.policy.calendar.times import load_time_zone, read_day
 from lockflight.policy.calendar.trains import all_trains
 from lockflight.policy.forecast.outlook import Stack
 from lockflight.policy.forecast.path import PathStage, ReleasePath, forecast_path
@@ -153,7 +153,7 @@ def find_train(calendar: ReleaseCalendar, name: str | None, now: datetime) -> Tr
     if name is None:
         return next(all_trains(calendar, now, now))
     try:
-        day: date | None = date.fromisoformat(name)
+        day: date | None = read_day(name)
     except ValueError:
         day = None
     earliest = datetime.combine(day or now.astimezone(zone).date(), datetime.min.time(), zone)

@@ -51,6 +51,19 @@ def parse_date(text: str, field: str) -> date:
         raise InvalidTime(msg) from problem
 
 
+YEARS: Final = range(1000, 3000)
+"""The years that the CRDs accept. Within them, adding time or changing the zone cannot overflow."""
+
+
+def read_day(text: str) -> date:
+    """A date that a person typed. Raises ValueError, also for a year outside of ``YEARS``."""
+    day = date.fromisoformat(text)
+    if day.year not in YEARS:
+        msg = f"the year {day.year} is not between {YEARS[0]} and {YEARS[-1]}"
+        raise ValueError(msg)
+    return day
+
+
 def wall_time_to_instant(reading: datetime, zone: ZoneInfo) -> datetime:
     """The first instant, in UTC, at which the local time in ``zone`` is ``reading``."""
     # fold=0: zoneinfo takes the first of a repeated hour, and the offset before a gap, which shifts forward by the gap.

@@ -9,6 +9,7 @@ from lockflight.api.common import Tier
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
 from lockflight.insight.population import HEADERS, people_in, recorded_changes
 from lockflight.insight.views import audit as view
+from lockflight.policy.calendar.times import read_day
 from lockflight.web import trail
 from lockflight.web.visit import Visit
 
@@ -97,7 +98,7 @@ async def rules(visit: Visit) -> web.Response:
 
 def _date(text: str | None, usual: date) -> date:
     try:
-        return date.fromisoformat(text) if text else usual
+        return read_day(text) if text else usual
     except ValueError as problem:
         raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from problem
 

@@ -19,7 +19,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.views import agenda as view
 from lockflight.insight.views.minutes import minutes_document
 from lockflight.policy.calendar.meetings import Meeting, meetings
-from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.times import InvalidTime, read_day
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve
 from lockflight.policy.terms.rights import APPROVE
@@ -162,7 +162,7 @@ def _agenda(visit: Visit, objects: ReadableObjects, stacks: Sequence[str]) -> vi
 def _day(visit: Visit) -> date:
     text = visit.request.query.get("day")
     try:
-        return date.fromisoformat(text) if text else visit.now.astimezone(visit.zone).date()
+        return read_day(text) if text else visit.now.astimezone(visit.zone).date()
     except ValueError as problem:
         raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from problem
 

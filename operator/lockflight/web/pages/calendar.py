@@ -18,6 +18,7 @@ from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.calendar.held_releases import changes_during
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import EntryKind, Schedule, build_schedule
+from lockflight.policy.calendar.times import read_day
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import READING, Site, Visit, zone_of
@@ -187,7 +188,7 @@ def _month(text: str | None, today: date) -> date:
     if not text:
         return today.replace(day=1)
     try:
-        return date.fromisoformat(f"{text}-01")
+        return read_day(f"{text}-01")
     except ValueError as problem:
         raise web.HTTPBadRequest(text=f"{text} is not a month: write one such as 2026-12.") from problem
 
@@ -196,6 +197,6 @@ def _date(text: str | None) -> date | None:
     if not text:
         return None
     try:
-        return date.fromisoformat(text)
+        return read_day(text)
     except ValueError as problem:
         raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from problem
