@@ -1014,6 +1014,47 @@ spec:
               inUse:
                 description: True in phases Implement and Review. The change cannot be deleted then.
                 type: boolean
+              missingApprovals:
+                description: The roles that are asked now, with the number of approvals that each still lacks.
+                items:
+                  description: How many different people with a role are required.
+                  properties:
+                    count:
+                      description: Number of different people. Default 1.
+                      format: int64
+                      maximum: 10
+                      minimum: 1
+                      type: integer
+                    role:
+                      description: The role, as named in RBAC (approvalroles).
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - role
+                  type: object
+                maxItems: 64
+                type: array
+              missingStatements:
+                description: What the requester has to add first. Nobody is asked to approve until then.
+                items:
+                  description: Something that the requester has to add or correct before people are asked to approve.
+                  properties:
+                    field:
+                      description: The field, such as spec.rollbackPlan.
+                      maxLength: 64
+                      type: string
+                    message:
+                      description: What is wrong, and how to fix it.
+                      maxLength: 512
+                      type: string
+                  required:
+                  - field
+                  - message
+                  type: object
+                maxItems: 16
+                type: array
               nextFreeSlot:
                 description: 'If there are conflicts: the next slot of the same length without any.'
                 properties:
@@ -1354,6 +1395,28 @@ spec:
                   type: object
                 maxItems: 128
                 type: array
+              requiredApprovals:
+                description: The approvals that the change requires.
+                items:
+                  description: How many different people with a role are required.
+                  properties:
+                    count:
+                      description: Number of different people. Default 1.
+                      format: int64
+                      maximum: 10
+                      minimum: 1
+                      type: integer
+                    role:
+                      description: The role, as named in RBAC (approvalroles).
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - role
+                  type: object
+                maxItems: 64
+                type: array
               review:
                 default: []
                 description: One person's review after the change. `by` and `groups` are stamped by the API server.
@@ -1496,6 +1559,48 @@ spec:
                   - role
                   type: object
                 maxItems: 32
+                type: array
+              uncountedApprovals:
+                description: Approvals that do not count, and why.
+                items:
+                  description: A person's latest approval or sign-off in a role, if it does not count.
+                  properties:
+                    index:
+                      description: Index of the entry in its list, starting at 0.
+                      format: int64
+                      type: integer
+                    message:
+                      description: Who decided, and why it does not count.
+                      maxLength: 512
+                      type: string
+                    reason:
+                      description: Machine-readable reason.
+                      enum:
+                      - OtherPlan
+                      - Edited
+                      - RiskRose
+                      - Restored
+                      - Expired
+                      - NoRight
+                      - NoDelegation
+                      - Barred
+                      - NotAPerson
+                      - SamePerson
+                      - Invalid
+                      type: string
+                    role:
+                      description: The role in which it was given.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - index
+                  - role
+                  - reason
+                  - message
+                  type: object
+                maxItems: 64
                 type: array
               usedBy:
                 description: An environment that a promotion changed under this approval.

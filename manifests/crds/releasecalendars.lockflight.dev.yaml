@@ -836,6 +836,28 @@ spec:
                 description: The command that approves this rule.
                 maxLength: 2048
                 type: string
+              missingApprovals:
+                description: The roles that are asked now, with the number of approvals that each still lacks.
+                items:
+                  description: How many different people with a role are required.
+                  properties:
+                    count:
+                      description: Number of different people. Default 1.
+                      format: int64
+                      maximum: 10
+                      minimum: 1
+                      type: integer
+                    role:
+                      description: The role, as named in RBAC (approvalroles).
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - role
+                  type: object
+                maxItems: 64
+                type: array
               nextMeeting:
                 description: Next meeting of the change board.
                 properties:
@@ -994,6 +1016,48 @@ spec:
                   - productionUntil
                   type: object
                 maxItems: 6
+                type: array
+              uncountedApprovals:
+                description: Approvals that do not count, and why.
+                items:
+                  description: A person's latest approval or sign-off in a role, if it does not count.
+                  properties:
+                    index:
+                      description: Index of the entry in its list, starting at 0.
+                      format: int64
+                      type: integer
+                    message:
+                      description: Who decided, and why it does not count.
+                      maxLength: 512
+                      type: string
+                    reason:
+                      description: Machine-readable reason.
+                      enum:
+                      - OtherPlan
+                      - Edited
+                      - RiskRose
+                      - Restored
+                      - Expired
+                      - NoRight
+                      - NoDelegation
+                      - Barred
+                      - NotAPerson
+                      - SamePerson
+                      - Invalid
+                      type: string
+                    role:
+                      description: The role in which it was given.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - index
+                  - role
+                  - reason
+                  - message
+                  type: object
+                maxItems: 64
                 type: array
               windows:
                 description: Current or next period of each change window.

@@ -6,6 +6,11 @@ from typing import Annotated, Literal
 
 from pydantic import ConfigDict, Field
 
+from lockflight.api.ballots import (
+    MissingStatement,
+    RoleCounts,
+    UncountedDecisions,
+)
 from lockflight.api.change_records import (
     Activity,
     FindingStatus,
@@ -554,6 +559,14 @@ class ChangeRequestStatus(Schema):
         tuple[FindingStatus, ...],
         Field(max_length=64, description="Unauthorized modifications that this record covers."),
     ] = ()
+    required_approvals: RoleCounts | None = Field(None, description="The approvals that the change requires.")
+    missing_approvals: RoleCounts | None = Field(
+        None, description="The roles that are asked now, with the number of approvals that each still lacks."
+    )
+    uncounted_approvals: UncountedDecisions | None = Field(None, description="Approvals that do not count, and why.")
+    missing_statements: Annotated[tuple[MissingStatement, ...], Field(max_length=16)] | None = Field(
+        None, description="What the requester has to add first. Nobody is asked to approve until then."
+    )
     approvals_summary: Annotated[str, Field(max_length=256)] | None = Field(
         None, description="Approvals given and required, such as '1/2 cab'."
     )

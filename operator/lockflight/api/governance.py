@@ -4,6 +4,10 @@ from typing import Annotated
 
 from pydantic import ConfigDict, Field
 
+from lockflight.api.ballots import (
+    RoleCounts,
+    UncountedDecisions,
+)
 from lockflight.api.change_records import SeenDecisions
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import Digest, RoleCount, Schema, keyed
@@ -40,6 +44,10 @@ class RuleStatus(Schema):
     )
     observed: SeenDecisions = Field((), description="When each decision was first seen, for the minutes of the board.")
     plan_digest: Digest | None = Field(None, description="Digest of the current rule, to which approvals are bound.")
+    missing_approvals: RoleCounts | None = Field(
+        None, description="The roles that are asked now, with the number of approvals that each still lacks."
+    )
+    uncounted_approvals: UncountedDecisions | None = Field(None, description="Approvals that do not count, and why.")
     approvals_summary: Annotated[str, Field(max_length=256)] | None = Field(
         None, description="Approvals given and required, such as '1/2 cab'."
     )

@@ -6,6 +6,10 @@ from typing import Annotated, Literal
 
 from pydantic import ConfigDict, Field
 
+from lockflight.api.ballots import (
+    RoleCounts,
+    UncountedDecisions,
+)
 from lockflight.api.change_records import SeenDecisions
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import (
@@ -123,6 +127,10 @@ class StandardChangeStatus(Schema):
     approved_spec: ApprovedSpec | None = Field(
         None, description="The last approved spec, as JSON. lockflight rule approve shows what has changed since."
     )
+    missing_approvals: RoleCounts | None = Field(
+        None, description="The roles that are asked now, with the number of approvals that each still lacks."
+    )
+    uncounted_approvals: UncountedDecisions | None = Field(None, description="Approvals that do not count, and why.")
     approvals_summary: Annotated[str, Field(max_length=256)] | None = Field(
         None, description="Approvals given and required, such as '1/2 cab'."
     )

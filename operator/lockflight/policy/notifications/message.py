@@ -51,6 +51,8 @@ class Item:
     """The details for receivers in one stack only, if the item concerns several."""
     lists: Mapping[str, list[dict[str, Any]]] = field(default_factory=dict)
     """Further facts for programs, as they are in the status of the object."""
+    only_for: frozenset[str] = frozenset()
+    """If given, other people's personal notifiers do not report it, and shared ones only if it has a role."""
 
     def seen_from(self, stack: str) -> "Item":
         """The item without what it says about other stacks."""

@@ -1,0 +1,54 @@
+"""The result of counting approvals or sign-offs, as the status of an object holds it."""
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from lockflight.api.common import Label, RoleCount, Schema
+
+MAX_ROLES: Final = 64
+MAX_MESSAGE: Final = 512
+
+
+class UncountedReason(StrEnum):
+    """Why a decision does not count."""
+
+    OTHER_PLAN = "OtherPlan"
+    EDITED = "Edited"
+    RISK_ROSE = "RiskRose"
+    RESTORED = "Restored"
+    EXPIRED = "Expired"
+    NO_RIGHT = "NoRight"
+    NO_DELEGATION = "NoDelegation"
+    BARRED = "Barred"
+    NOT_A_PERSON = "NotAPerson"
+    SAME_PERSON = "SamePerson"
+    INVALID = "Invalid"
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether nothing is wrong with the person, so that a new decision would count."""
+        return self in (self.OTHER_PLAN, self.EDITED, self.RISK_ROSE, self.RESTORED, self.EXPIRED)
+
+
+class UncountedDecision(Schema):
+    """A person's latest approval or sign-off in a role, if it does not count."""
+
+    index: int = Field(description="Index of the entry in its list, starting at 0.")
+    role: Label = Field(description="The role in which it was given.")
+    reason: UncountedReason = Field(description="Machine-readable reason.")
+    message: Annotated[str, Field(max_length=MAX_MESSAGE)] = Field(
+        description="Who decided, and why it does not count."
+    )
+
+
+class MissingStatement(Schema):
+    """Something that the requester has to add or correct before people are asked to approve."""
+
+    field: Annotated[str, Field(max_length=64)] = Field(description="The field, such as spec.rollbackPlan.")
+    message: Annotated[str, Field(max_length=MAX_MESSAGE)] = Field(description="What is wrong, and how to fix it.")
+
+
+RoleCounts = Annotated[tuple[RoleCount, ...], Field(max_length=MAX_ROLES)]
+UncountedDecisions = Annotated[tuple[UncountedDecision, ...], Field(max_length=64)]
