@@ -66,6 +66,12 @@ class Api(Protocol):
     def may(self, user: str, groups: Sequence[str], verb: str, resource: str, namespace: str, name: str) -> bool:
         """Whether somebody has a permission in Lockflight's API group. Empty strings: no name, or all namespaces."""
 
+    def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:
+        """The same for the caller, who needs no permission to ask."""
+
+    def own_rules(self, namespace: str) -> Manifest:
+        """The caller's SelfSubjectRulesReview."""
+
     def config(self, kind: str, namespace: str, name: str) -> Manifest:
         """A ConfigMap or Secret. Raises NotFoundError."""
 
@@ -151,9 +157,21 @@ class Server:
         """Whether somebody has a permission in Lockflight's API group. Empty strings: no name, or all namespaces."""
         attributes = {"group": GROUP, "verb": verb, "resource": resource, "namespace": namespace, "name": name}
         spec = {"user": user, "groups": list(groups), "resourceAttributes": attributes}
-        body = {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}
-        answer = self._call("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", body)
+        return bool(self._review("SubjectAccessReview", spec).get("status", {}).get("allowed"))
+
+    def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:
+        """The same for the caller, who needs no permission to ask."""
+        attributes = {"group": GROUP, "verb": verb, "resource": resource, "namespace": namespace, "name": name}
+        answer = self._review("SelfSubjectAccessReview", {"resourceAttributes": attributes})
         return bool(answer.get("status", {}).get("allowed"))
+
+    def own_rules(self, namespace: str) -> Manifest:
+        """The caller's SelfSubjectRulesReview."""
+        return self._review("SelfSubjectRulesReview", {"namespace": namespace})
+
+    def _review(self, kind: str, spec: Manifest) -> Manifest:
+        body = {"apiVersion": "authorization.k8s.io/v1", "kind": kind, "spec": spec}
+        return self._call("POST", f"/apis/authorization.k8s.io/v1/{kind.lower()}s", body)
 
     def config(self, kind: str, namespace: str, name: str) -> Manifest:
         """A ConfigMap or Secret. Raises NotFoundError."""

@@ -76,6 +76,7 @@ ENTRIES = {
         "Put a release, or the promotions in an environment, on hold.",
     ),
     "unhold": _own("freeze", "unhold", "End the hold on a release or an environment."),
+    "whoami": _own("whoami", "whoami", "Show how your name is understood, and what you may decide."),
     "rights": _own("rights", "show_rights", "Show who may do what in a stack."),
     "clusters": _own("clusters", "clusters", "Show the clusters to which releases are deployed, and connect others."),
     "audit": _own("audit.queries", "audit", "Verify and query the audit trail."),

@@ -100,6 +100,14 @@ class FakeApi:
         self.writes.append(("append", name))
         return found
 
+    def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:
+        """By ``holds``."""
+        return self.may(self.whoami().user, self.whoami().groups, verb, resource, namespace, name)
+
+    def own_rules(self, namespace: str) -> Manifest:
+        """Like an authorizer that cannot list its rules."""
+        return {"status": {"incomplete": True}}
+
     def whoami(self) -> Identity:
         """The caller."""
         return Identity("alice", ("cab", "system:authenticated"))
