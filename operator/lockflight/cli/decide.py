@@ -44,10 +44,11 @@ from lockflight.cli.options import (
     role_option,
     yes_option,
 )
-from lockflight.cli.stack_objects import zone_of_stack
-from lockflight.policy.approvals.required import is_person
+from lockflight.cli.stack_objects import readable_objects, zone_of_stack
 from lockflight.policy.changes.lifecycle import CONDITION
 from lockflight.policy.gates.rules import changes_since_approval
+from lockflight.policy.terms.persons import Kind as NameKind
+from lockflight.policy.terms.persons import persons_of
 
 F = TypeVar("F", bound=Callable[..., Any])
 Decision = Literal["Approved", "Rejected", "Withdrawn"]
@@ -141,9 +142,14 @@ def decide(
     return written
 
 
+def _is_relay(app: App) -> bool:
+    persons = persons_of(readable_objects(app, Environment, app.namespace))
+    return persons.identify(app.api.whoami().user).kind is NameKind.PROGRAM
+
+
 def _check_plan(app: App, subject: Subject, options: DecisionOptions) -> None:
     """Raises CliError if the decision is about another plan, or if a relay does not say which one it is about."""
-    if options.plan is None and options.on_behalf_of and not is_person(app.api.whoami().user):
+    if options.plan is None and options.on_behalf_of and _is_relay(app):
         msg = (
             f"a relay must name the plan that {options.on_behalf_of} decided on: give --plan with the value that "
             "status.planDigest had then"

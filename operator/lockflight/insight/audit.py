@@ -10,7 +10,7 @@ from typing import Any, Final
 import rfc8785
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
-from lockflight.insight.population import approvers
+from lockflight.insight.population import approvers, decider
 from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import (
     DELETED_RULE_KEY,
@@ -328,8 +328,8 @@ def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: M
         return "in force where the baseline is approved"
     if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and new):
         return "in force"
-    decisions_by_person = {(str(row.get("by")), str(row.get("role"))): row["decision"] for row in decisions}
-    if "Rejected" in decisions_by_person.values():
+    decisions_by_person = {(decider(row), str(row.get("role"))): row["decision"] for row in decisions}
+    if any(row["decision"] == "Rejected" for row in decisions):
         return "rejected: nothing could be promoted under it"
     counts = {
         role: sum(r == role and decision == "Approved" for (_, r), decision in decisions_by_person.items())

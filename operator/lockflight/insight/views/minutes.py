@@ -13,6 +13,7 @@ from lockflight.api.common import ChangeType, find
 from lockflight.api.reasons import STALLED
 from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import Document, document, section, table
+from lockflight.insight.population import decider
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
 from lockflight.policy.changes.lifecycle import CONDITION
 
@@ -98,7 +99,7 @@ def _waited(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
 
 def _was_approved(change: ChangeRequest) -> bool:
     """Whether enough people approved it at some time. The summary no longer counts approvals that have expired."""
-    given = {(entry.role, entry.by) for entry in change.status.approvals if entry.decision == "Approved"}
+    given = {(entry.role, decider(entry.dump())) for entry in change.status.approvals if entry.decision == "Approved"}
     needs = _NEEDS.findall(change.status.approvals_summary or "")
     return all(sum(role == needed for role, _ in given) >= int(count) for count, needed in needs)
 

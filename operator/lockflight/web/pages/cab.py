@@ -179,7 +179,7 @@ async def _items(visit: Visit, objects: ReadableObjects, changes: Iterable[Chang
     for change in changes:
         release = objects.get(Release, change.metadata.namespace, change.spec.release)
         requests = tuple(asked_to_approve(change, release))
-        free = {each.role for each in requests if each.excludes(visit.person.name) is None}
+        free = {each.role for each in requests if each.excludes(visit.person.name, visit.persons) is None}
         role_names.setdefault(change.metadata.namespace, set()).update(free)
         item_rows.append((change, requests, free))
     own_roles = {
