@@ -108,6 +108,6 @@ async def test_people_are_asked_to_sign_off_by_a_baseline_that_they_may_not_read
 
 
 async def test_an_environment_without_the_rules_of_a_hidden_baseline_says_so(browser: Browser) -> None:
-    said = f"More rules and freezes may apply: you may not read those in the namespace {ROOT}."
+    said = f"This document may be incomplete, because you may not read the baselines in {ROOT}"
     assert said in (await read(browser, "/environments/payments/uat"))[1]
     assert said not in (await read(browser, "/environments/payments/uat", "everywhere"))[1]

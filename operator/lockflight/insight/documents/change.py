@@ -19,6 +19,7 @@ from lockflight.insight.documents.model import (
     document,
     facts,
     involved,
+    not_included,
     section,
     sign_offs,
     table,
@@ -27,6 +28,7 @@ from lockflight.insight.documents.model import (
     without_commands,
 )
 from lockflight.insight.views.change import coverage_rows, diff_command
+from lockflight.insight.views.drift import running_now
 
 
 def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | None = None) -> Document:
@@ -42,6 +44,7 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
     return document(
         f"Change {name}: {change.spec.title}",
         m.subtitle,
+        not_included(m),
         section("Summary", _summary(change, m), involved(m, [change])),
         section("Request", _request_facts(change, m)),
         section("Impact and risk", _impact(change, pattern), _risk(change), _conflicts(change), _freezes(change)),
@@ -70,6 +73,7 @@ def _summary(change: ChangeRequest, m: Material) -> Facts:
         ("Approvals", status.approvals_summary if spec.unauthorized is None else None),
         ("Open", without_commands(status.waits_for)),
         ("Unauthorized", "yes: detected by Lockflight, without an approved change" if spec.unauthorized else None),
+        ("Running", running_now(change, m.environments) or None),
         ("On hold", spec.hold.reason if spec.hold else None),
         ("Canceled", spec.cancel.reason if spec.cancel else None),
         ("Generation", change.metadata.generation),
@@ -225,8 +229,8 @@ def _emergency(change: ChangeRequest) -> Section | None:
 
 
 def _findings(change: ChangeRequest) -> Section | None:
-    rows = [(f.object, f.what, f.changed_by, f.first_seen) for f in change.status.findings]
-    headers = ("Object", "Difference", "Changed by", "Detected")
+    rows = [(f.object, f.what, f.changed_by, f.first_seen, f.settled) for f in change.status.findings]
+    headers = ("Object", "Difference", "Changed by", "Detected", "Resolved")
     return section("Unauthorized modifications", table(headers, rows, "")) if rows else None
 
 

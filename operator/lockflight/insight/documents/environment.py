@@ -5,10 +5,11 @@ from collections.abc import Sequence
 from datetime import datetime, tzinfo
 from typing import Final
 
+from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType, RoleCount
-from lockflight.api.environment import ChangeControl, Environment, Item
+from lockflight.api.common import ChangeType, RoleCount, find
+from lockflight.api.environment import ChangeControl, Environment, Item, TargetStatus
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.insight.documents.coverage import covered_table
@@ -26,13 +27,17 @@ from lockflight.insight.documents.model import (
     document,
     facts,
     involved,
+    not_included,
     section,
     sign_offs,
     table,
+    text,
     trail,
     verification,
 )
+from lockflight.insight.documents.rules import changed_rules, rules_of_environment
 from lockflight.insight.population import recorded_changes
+from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.policy.approvals.evidence import required_evidence
 from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.environments.effective import merge_baseline
@@ -56,14 +61,15 @@ def environment_history(environment: Environment, m: Material, start: datetime |
         if c.metadata.name in used_changes or any(map(inside, _events(c, m))) or _performed(c, start, end)
     ]
     unauthorized = [c for c in changes_here if any(inside(row.first_seen) for row in c.status.findings)]
-    records = (
-        None
-        if m.records is None
-        else [r for r in m.records if inside(r.spec.instant) and _record_is_of(r, name, promotions)]
-    )
+    rules = rules_of_environment(environment, m.records or ())
+    in_period = [r for r in m.records or () if inside(r.spec.instant)]
+    records = None if m.records is None else [r for r in in_period if _record_is_of(r, name, promotions)]
+    rule_records = [r for r in in_period if r.spec.subject.uid in rules]
     return document(
         f"Environment {name}",
         f"{m.subtitle}; {period_text(start, end, m.zone)}",
+        not_included(m),
+        section("Changed by hand", *_drift(environment)),
         section("Requirements", _summary(environment, m), *_items(environment)),
         section("Who has access", _access(environment)),
         section("Running releases", _running(environment)),
@@ -77,6 +83,7 @@ def environment_history(environment: Environment, m: Material, start: datetime |
             "Changes", _changes(changes), covered_table(changes, m.stack), involved(m, changes), decisions(changes)
         ),
         section("Freezes", _freezes(environment, m.freezes)),
+        section("Changed rules", changed_rules(rule_records, m.records)) if m.records is not None else None,
         trail(records),
         zone=m.zone,
     )
@@ -199,12 +206,31 @@ def _access(environment: Environment) -> Block | None:
 
 
 def _running(environment: Environment) -> Block:
+    def state(target: TargetStatus) -> str:
+        drifted = any(row.namespace == target.namespace for row in drift_in(environment, target.application))
+        return f"{target.state}, changed by hand" if drifted else target.state
+
     rows = [
-        (t.application, t.version, t.release, t.namespace, t.state, t.deployed_at, t.verified_at, t.digest)
+        (t.application, t.version, t.release, t.namespace, state(t), t.deployed_at, t.verified_at, t.digest)
         for t in environment.status.targets
     ]
     headers = ("Application", "Version", "Release", "Namespace", "State", "Deployed", "Verified", "Digest")
     return table(headers, rows, "Nothing is running.")
+
+
+def _drift(environment: Environment) -> tuple[Block | None, Block | None]:
+    """How live objects differ from the running releases now."""
+    rows = [
+        (environment.describe_target(drift), drift.since, line)
+        for drift in drift_in(environment)
+        for line in drift_lines(drift)
+    ]
+    # Only this condition covers pods and the objects of hooks.
+    live = find(environment.status.conditions, reasons.LIVE_OBJECTS_MATCH)
+    return (
+        table(("Application", "Since", "Difference"), rows, "") if rows else None,
+        text(f"Live objects differ: {live.message}") if live is not None and live.status == "False" else None,
+    )
 
 
 def _figures(promotions: Sequence[Promotion], unauthorized: Sequence[ChangeRequest], m: Material) -> Facts:

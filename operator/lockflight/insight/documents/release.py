@@ -21,26 +21,28 @@ from lockflight.insight.documents.model import (
     facts,
     involved,
     kind_of_release,
+    not_included,
     section,
     sign_offs,
     table,
     trail,
     verification,
 )
+from lockflight.insight.documents.sources import about_release
 from lockflight.insight.views.wording import at
 from lockflight.policy.approvals.failures import describe_replacement, replaced_failures
 
 
 def release_note(release: Release, m: Material) -> Document:
     """The release note of ``release``."""
-    name = release.metadata.name
-    promotions = [p for p in m.promotions if p.spec.release_ref.name == name]
-    changes = [c for c in m.changes if _names(c, m.stack, name)]
+    own = about_release(m, release.metadata.name)
+    promotions, changes = own.promotions, own.changes
     subjects = {p.metadata.uid for p in promotions} | {c.metadata.uid for c in changes} | {release.metadata.uid}
     records = None if m.records is None else [r for r in m.records if r.spec.subject.uid in subjects]
     return document(
         f"Release {release.spec.application} {release.spec.version}",
         m.subtitle,
+        not_included(m),
         section("Summary", _summary(release, m)),
         section("Scope", _scope(release)),
         section("Content", _source(release), _components(release), _needs(release), _data(release)),
@@ -61,11 +63,6 @@ def release_note(release: Release, m: Material) -> Document:
         trail(records),
         zone=m.zone,
     )
-
-
-def _names(change: ChangeRequest, stack: str, release: str) -> bool:
-    bulk = change.spec.releases or ()
-    return change.spec.release == release or any((row.stack, row.name) == (stack, release) for row in bulk)
 
 
 def _summary(release: Release, m: Material) -> Facts:

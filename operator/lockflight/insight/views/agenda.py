@@ -14,6 +14,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.documents.model import Document, Facts, clean, document, section, table
 from lockflight.insight.views.change import conflicts, coverage_rows, freezes, period, subject
+from lockflight.insight.views.drift import running_now
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.gates.rules import changes_since_approval
 
@@ -109,14 +110,15 @@ def _rollback(change: ChangeRequest) -> str:
     return ": ".join(filter(None, [plan.strategy.value, "; ".join(plan.steps)])) if plan else "not stated"
 
 
-def why_to_review(change: ChangeRequest, now: datetime, zone: ZoneInfo) -> str:
-    """What the board still has to do about a change that was carried out."""
+def why_to_review(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: Iterable[Rule] = ()) -> str:
+    """What the board still has to do about a change that was carried out. ``rules`` say what runs."""
     parts = []
     if change.spec.unauthorized is not None:
         findings = [
             f"{f.object}: {f.what}{f' (by {f.changed_by})' if f.changed_by else ''}" for f in change.status.findings
         ]
         parts.append(f"unauthorized modification: {'; '.join(findings) or change.spec.reason}")
+        parts += filter(None, [running_now(change, rules)])
     if owes_ratification(change):
         parts.append("emergency change: ratify it")
     due = [row.due_by for row in open_debts(change) if row.due_by is not None]
@@ -192,6 +194,7 @@ def dump_item(change: ChangeRequest, zone: ZoneInfo) -> dict[str, object]:
         "externalRefs": [ref.dump() for ref in spec.external_refs],
         "phase": status.phase.value if status.phase else None,
         "waitsFor": status.waits_for,
+        "findings": [finding.dump() for finding in status.findings],
         "facts": dict(facts_to_decide(change, zone)),
     }
 
@@ -244,7 +247,10 @@ def agenda_document(items: Agenda, now: datetime, stacks: str) -> Document:
         )
         for c in items.to_decide
     ]
-    reviews = [(c.metadata.name, c.spec.title, subject(c), why_to_review(c, now, zone)) for c in items.to_review]
+    reviews = [
+        (c.metadata.name, c.spec.title, subject(c), why_to_review(c, now, zone, items.all_rules))
+        for c in items.to_review
+    ]
     rules = [(rule_name(r), r.status.approvals_summary, "; ".join(rule_differences(r))) for r in items.rules]
     return document(
         f"Change advisory board: agenda for {items.day:%Y-%m-%d}",
