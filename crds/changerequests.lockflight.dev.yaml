@@ -1395,6 +1395,59 @@ spec:
                   type: object
                 maxItems: 128
                 type: array
+              replacedFailures:
+                description: Checks of the release that were reported as Failed first, and why that was replaced.
+                items:
+                  description: A result that was reported as Failed, and replaced later.
+                  properties:
+                    by:
+                      description: User who reported the later result.
+                      maxLength: 253
+                      type: string
+                    check:
+                      description: Type of the evidence, or name of the external step or verification.
+                      maxLength: 253
+                      type: string
+                    details:
+                      description: URL or comment of the failure.
+                      maxLength: 1024
+                      type: string
+                    environment:
+                      description: 'For a step or verification: where it failed.'
+                      maxLength: 253
+                      type: string
+                    failedBy:
+                      description: User who reported the failure.
+                      maxLength: 253
+                      type: string
+                    reason:
+                      description: Why it was replaced. Earlier versions asked for no reason.
+                      maxLength: 1024
+                      type: string
+                    release:
+                      description: Name of the release.
+                      maxLength: 253
+                      type: string
+                    result:
+                      description: The later result.
+                      enum:
+                      - Passed
+                      - Failed
+                      - NotApplicable
+                      - Withdrawn
+                      type: string
+                    stack:
+                      description: Namespace of the release.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - stack
+                  - release
+                  - check
+                  - result
+                  type: object
+                maxItems: 64
+                type: array
               requiredApprovals:
                 description: The approvals that the change requires.
                 items:

@@ -48,6 +48,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
+from lockflight.api.failures import MAX_REPLACED_FAILURES, ReplacedFailure
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 
@@ -513,6 +514,9 @@ class ChangeRequestStatus(Schema):
     )
     not_passed: Annotated[str, Field(max_length=1024)] | None = Field(
         None, description="Lower-tier environments that the release has not passed."
+    )
+    replaced_failures: Annotated[tuple[ReplacedFailure, ...], Field(max_length=MAX_REPLACED_FAILURES)] = Field(
+        (), description="Checks of the release that were reported as Failed first, and why that was replaced."
     )
     plans: Annotated[tuple[ChangePlan, ...], Field(max_length=128)] = ()
     plan_digest: Digest | None = Field(None, description="Digest of all plans, to which approvals are bound.")

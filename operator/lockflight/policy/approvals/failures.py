@@ -7,6 +7,7 @@ way around the rule.
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.failures import EarlierFailure, ReplacedFailure
 from lockflight.api.promotion import Attestation, Promotion
@@ -149,4 +150,15 @@ def describe_replacement(replaced: ReplacedFailure, *, name_release: bool = Fals
     return (
         f"{replaced.check}{release}{place} first Failed, then {replaced.result} (by {who}): "
         f"{replaced.reason or 'no reason was given'}{details}"
+    )
+
+
+def describe_replacements(
+    change: ChangeRequest, release: Release | None = None, *, stack: str | None = None
+) -> tuple[str, ...]:
+    """The replaced failures of a change, or of its part for ``stack``. ``release`` may be newer than its status."""
+    replaced = (*change.status.replaced_failures, *(replaced_failures(release) if release else ()))
+    bulk = change.spec.releases is not None
+    return tuple(
+        dict.fromkeys(describe_replacement(each, name_release=bulk) for each in replaced if stack in (None, each.stack))
     )

@@ -16,10 +16,12 @@ from lockflight.api.changerequest import (
 from lockflight.api.common import ChangeType, Ref
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
+from lockflight.api.failures import MAX_REPLACED_FAILURES, ReplacedFailure
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals, pattern_approvals
+from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
@@ -108,8 +110,26 @@ async def with_plans(
     plans = await add_field_changes(deps, change, plans, assessed)
     problems = (*other_problems, *problems)
     digest = change_digest(plans) if plans and not problems else None
-    status = change.status.with_fields(plans=plans, plan_digest=digest, covers=covered_releases(deps, change, assessed))
+    status = change.status.with_fields(
+        plans=plans,
+        plan_digest=digest,
+        covers=covered_releases(deps, change, assessed),
+        replaced_failures=_replaced_failures(deps, change),
+    )
     return change.with_fields(status=status), problems
+
+
+def _replaced_failures(deps: Deps, change: ChangeRequest) -> tuple[ReplacedFailure, ...]:
+    """The failures that were replaced for the releases that the change deploys."""
+    names = [(row.stack, row.name) for row in change.spec.releases or ()]
+    if change.spec.release and not change.spec.removes:
+        names.append((change.metadata.namespace, change.spec.release))
+    replaced: list[ReplacedFailure] = []
+    for stack, name in names:
+        if release := deps.store.get(Release, stack, name):
+            promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
+            replaced += replaced_failures(release, promotions)
+    return tuple(replaced[:MAX_REPLACED_FAILURES])
 
 
 def _with_surroundings(
