@@ -13,8 +13,10 @@ from lockflight.insight.views import change as view
 from lockflight.policy.gates import evaluate_one
 from lockflight.policy.notifications.requests import change_requests
 from lockflight.workflow.gather.gatherer import gather_fresh
+from tests.workflow import test_bulk as bulk
 from tests.workflow.test_emergency import RULE
-from tests.workflow.world import PRODUCTION, UAT, FakeWorld
+from tests.workflow.test_waves import regions, versions
+from tests.workflow.world import PRODUCTION, ROOT, UAT, FakeWorld
 
 NEW, TO_PRODUCTION = "payments-1.2.0", "payments-1.2.0-production"
 LINK = "https://github.com/bank/payments/compare/1000000...1200000"
@@ -159,12 +161,19 @@ async def test_the_author_cannot_ratify_an_emergency(world: FakeWorld) -> None:
     assert "ratification 1/2 cab" in (await change(world)).status.waits_for
 
 
-async def test_the_author_cannot_sign_off_although_the_release_has_been_in_uat(world: FakeWorld) -> None:
+@pytest.mark.parametrize("older_operator", [False, True])
+async def test_the_author_cannot_sign_off_although_the_release_has_been_in_uat(
+    world: FakeWorld, older_operator: bool
+) -> None:
     await world.environment("uat", UAT | {"exit": {"signOffs": [{"role": "business"}]}})
     await world.promote("payments-1.1.0", "uat")
     await world.settle()
     promotion = await world.promote(await release(world, "1.2.0", "nina"), "uat")
     await world.settle()
+    if older_operator:
+        raw = await world.raw("Promotion", promotion)
+        del raw["status"]["covers"]
+        await world.write(raw)
     await world.sign_off(promotion, "sam")
     await world.settle()
     assert await world.phase(promotion) == "AwaitingSignOff"
@@ -189,3 +198,45 @@ async def test_approvers_see_all_work_items_and_the_comparison(world: FakeWorld)
         assert "PAY-120 work of nina" in text
         assert "PAY-100" not in text
         assert LINK in text
+
+
+async def test_the_cluster_with_the_oldest_release_counts(fake: FakeWorld) -> None:
+    await regions(fake)
+    for version, author, strategy in (("1.0.0", "olga", "Uninstall"), ("1.1.0", "sam", "HelmRollback")):
+        await fake.change(f"chg-{version}", await release(fake, version, author), strategy)
+        await fake.promote(f"payments-{version}", "production")
+        await fake.advance(hours=3)
+        await fake.approve(f"chg-{version}", "bob")
+        await fake.advance(seconds=10)
+    await fake.edit("Promotion", "payments-1.1.0-production", abort=True)
+    await raise_change(fake)
+    assert versions(fake) == {"eu": "1.1.0", "us": "1.0.0"}
+    await approved_by(fake, "sam")
+    assert await fake.gate(TO_PRODUCTION, "ChangeControl") == "ApprovalsMissing"
+    await approved_by(fake, "olga")
+    await fake.advance(hours=3)
+    assert versions(fake) == {"eu": "1.2.0", "us": "1.2.0"}
+    (covers,) = (await change(fake)).status.covers
+    assert (covers.since, covers.versions) == (("1.0.0", "1.1.0"), ("1.2.0", "1.1.0"))
+
+
+async def test_a_bulk_change_bars_the_authors_of_every_stack_and_keeps_the_stacks_apart(fake: FakeWorld) -> None:
+    for name in ("cards", "loans"):
+        bulk.stack(fake, name)
+        bulk.promote(fake, name)
+    spec = fake.cluster.raw("Release", "cards", "cards-1.0.1")["spec"]
+    earlier = {"version": "1.0.0", "source": {"authors": ["kim"]}, "scope": [{"id": "CARD-1", "title": "limits"}]}
+    bulk.put(fake, "Release", "cards", "cards-1.0.0", spec | earlier)
+    bulk.raised(fake, "cards", "loans")
+    await fake.settle()
+    (request,) = change_requests(ChangeRequest.model_validate(fake.cluster.raw("ChangeRequest", ROOT, "cve")), None)
+    assert "CARD-1" in str(request.seen_from("cards").details)
+    assert "CARD-1" not in str(request.seen_from("loans").details)
+    await bulk.approve(fake, "kim")
+    assert fake.records(AuditAction.APPLIED) == []
+    await bulk.approve(fake, "alice")
+    covered = {r.spec.subject.namespace: r.spec.facts["change"]["covers"] for r in fake.records(AuditAction.APPLIED)}
+    assert sorted([each["environment"] for each in covers] for covers in covered.values()) == [
+        ["cards/production"],
+        ["loans/production"],
+    ]

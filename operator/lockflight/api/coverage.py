@@ -8,10 +8,11 @@ from lockflight.api.common import ObjectName, Schema
 
 MAX_AUTHORS = 1024
 MAX_VERSIONS = 1024
+MAX_NAME = 512
 MAX_LISTED = 256
 """How many versions and how many work items a Coverage lists."""
 
-_Text = Annotated[str, Field(max_length=512)]
+_Text = Annotated[str, Field(max_length=MAX_NAME)]
 _Commit = Annotated[str, Field(max_length=128)]
 
 

@@ -44,14 +44,16 @@ RELEASES = by_name(
         ("1.0.0", "1.2.0", "1.2.0 1.2.0-rc.1 1.1.1 1.1.0 1.0.1"),
         pytest.param("", "1.0.0", "1.0.0 0.9.0", id="nothing runs"),
         pytest.param("1.2.0 1.0.1", "1.2.0", "1.2.0 1.2.0-rc.1 1.1.1 1.1.0", id="the oldest cluster counts"),
+        pytest.param("1.1.0", "1.2.0", "1.2.0 1.2.0-rc.1 1.1.1 1.0.1", id="a lower hotfix that is merged late"),
+        pytest.param("1.10.0", "1.2.0", "1.2.0", id="going back to a release with a hotfix"),
         pytest.param("1.2.0", "1.0.0", "1.0.0", id="going back"),
         pytest.param("1.2.0", "1.2.0", "1.2.0", id="the same again"),
         pytest.param("1.0.0", "1.1.1", "1.1.1 1.0.1", id="a hotfix lacks what came after its base"),
         pytest.param("1.1.1", "1.2.0-rc.1", "1.2.0-rc.1 1.1.0", id="so does one that runs"),
         pytest.param("1.2.0", "1.2.0+cfg.2", "1.2.0+cfg.2 1.2.0+cfg.1", id="configuration"),
-        pytest.param("1.2.0-rc.1", "1.2.0+cfg.1", "1.2.0+cfg.1 1.2.0", id="configuration with its base"),
+        pytest.param("1.2.0-rc.1", "1.2.0+cfg.1", "1.2.0+cfg.1 1.2.0 1.0.1", id="configuration with its base"),
         pytest.param("1.2.0+cfg.1", "1.10.0", "1.10.0 1.2.0+cfg.2", id="by number, not by text"),
-        pytest.param("1.1.5", "1.2.0", "1.2.0 1.2.0-rc.1", id="the running release was deleted"),
+        pytest.param("1.1.5", "1.2.0", "1.2.0 1.2.0-rc.1 1.0.1", id="the running release was deleted"),
     ],
 )
 def test_covered_versions(running: str, new: str, expected: str) -> None:

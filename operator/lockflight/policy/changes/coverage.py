@@ -13,13 +13,14 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.coverage import (
     MAX_AUTHORS,
     MAX_LISTED,
+    MAX_NAME,
     MAX_VERSIONS,
     Comparison,
     Contribution,
     Coverage,
     WorkItem,
 )
-from lockflight.api.release import Release
+from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.changes.git_links import comparison_url, is_same_repository
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import HelmStatus, Plan, Revision
@@ -57,9 +58,12 @@ def coverage(
     new, old = _lineage(release, everything), [_lineage_of_version(version, everything) for version in running]
     names_by_version = _names_by_version(everything.values(), previous.authors if previous else ())
     known = {*names_by_version, *(previous.versions if previous else ())}
-    versions = sorted(
-        (v for v in known if v == release.spec.version or _is_brought(v, new, old)), key=_order, reverse=True
-    )
+    brought = {version for version in known if _is_brought(version, new, old)}
+    if _is_brought(release.spec.version, new, old):
+        # A hotfix can be merged later than a higher version was built.
+        hotfixes = {each.spec.version for each in everything.values() if each.spec.type is ReleaseType.HOTFIX}
+        brought |= {version for version in hotfixes & new.fixes if not all(version in each.fixes for each in old)}
+    versions = sorted({release.spec.version, *brought}, key=_order, reverse=True)
     highest = {name: version for version in reversed(versions) for name in names_by_version.get(version, ())}
     authors = tuple(Contribution(name=name, versions=(version,)) for name, version in sorted(highest.items()))
     items = _work_items(versions, everything.values(), previous)
@@ -191,7 +195,7 @@ def _names_by_version(releases: Iterable[Release], recorded: Iterable[Contributi
     names: dict[str, set[str]] = defaultdict(set)
     contributions = list(recorded)
     for release in releases:
-        source, creator = release.spec.source, release.metadata.creator
+        source, creator = release.spec.source, (release.metadata.creator or "")[:MAX_NAME]
         names[release.spec.version].update(filter(None, (creator, *(source.authors if source else ()))))
         contributions += release.status.contributions
     for each in contributions:

@@ -1,6 +1,7 @@
 """Find who made the releases that a promotion brings, and keep that beyond their deletion."""
 
 from collections.abc import Collection
+from dataclasses import replace
 
 from lockflight.api.common import Tier
 from lockflight.api.coverage import Contribution, Coverage
@@ -21,7 +22,7 @@ def covered_by_sign_offs(deps: Deps, s: Snapshot) -> Coverage | None:
     A release that was here before counts, too, because it reaches production only with this one.
     """
     release, promotion = s.release, s.promotion
-    if release is None or s.effective is None or promotion.status.execution is not None:
+    if release is None or s.effective is None or promotion.status.covers is not None:
         return promotion.status.covers
     if not _has_sign_offs(s.effective) or promotion.spec.action is Action.REMOVE:
         return None
@@ -32,6 +33,18 @@ def covered_by_sign_offs(deps: Deps, s: Snapshot) -> Coverage | None:
     there = {target.version for target in targets if target.application == release.spec.application}
     running = sorted({*here, *there}, key=version_order) if there or not production else []
     return coverage(s.effective.name, release, s.releases_by_name, running)
+
+
+def with_covered_releases(deps: Deps, s: Snapshot) -> Snapshot:
+    """The snapshot of a promotion that awaits sign-offs, with what they cover even if its status does not say so.
+
+    An older operator did not record that, and sign-offs may have become required since. What ran here before is not
+    known anymore, so only production counts.
+    """
+    if s.promotion.status.covers is not None or not s.production_environments:
+        return s
+    status = s.promotion.status.with_fields(covers=covered_by_sign_offs(deps, s))
+    return replace(s, promotion=s.promotion.with_fields(status=status))
 
 
 def kept_contributions(

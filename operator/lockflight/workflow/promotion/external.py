@@ -45,6 +45,7 @@ from lockflight.policy.terms.plan import PlannedStep
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather import gatherer
+from lockflight.workflow.gather.coverage import with_covered_releases
 from lockflight.workflow.gather.rule_objects import ask_rights, calendar_of
 from lockflight.workflow.helm.run import Failure, PlannedRun
 from lockflight.workflow.promotion.phases import end_promotion, enter_phase, permission_revoked, progress_conditions
@@ -289,11 +290,11 @@ async def _decide_verification(deps: Deps, promotion: Promotion) -> datetime | N
 async def reconcile_sign_off(deps: Deps, promotion: Promotion) -> datetime | None:
     """Reconcile a promotion in phase AwaitingSignOff. Decisions are made from fresh reads. Raises PortError."""
     await trail.seal_promotion(deps, promotion)
-    cached_snapshot = await gatherer.snapshot_without_helm(deps, promotion)
+    cached_snapshot = with_covered_releases(deps, await gatherer.snapshot_without_helm(deps, promotion))
     if _sign_off_outcome(cached_snapshot) is None:
         await _keep_awaiting_sign_off(deps, cached_snapshot)
         return None
-    snapshot = await gatherer.fresh_snapshot_without_helm(deps, promotion)
+    snapshot = with_covered_releases(deps, await gatherer.fresh_snapshot_without_helm(deps, promotion))
     if snapshot.promotion.status.phase is not Phase.AWAITING_SIGN_OFF:
         return deps.clock.now()
     ended = _sign_off_outcome(snapshot)
