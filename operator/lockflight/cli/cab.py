@@ -85,7 +85,10 @@ def _show(items: view.Agenda, now: datetime) -> None:
         click.echo()
     if items.to_review:
         output.heading("To ratify and to review")
-        rows = [(c.metadata.name, c.spec.title, view.why_to_review(c, now, items.zone)) for c in items.to_review]
+        rows = [
+            (c.metadata.name, c.spec.title, view.why_to_review(c, now, items.zone, items.all_rules))
+            for c in items.to_review
+        ]
         output.show_table(output.table(["change", "title", "to do"], rows))
         click.echo()
     if items.rules:

@@ -21,7 +21,7 @@ from lockflight.cli.stack_objects import zone_of_stack
 from lockflight.cli.writers.files import Delivery, deliver, document_options
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
 from lockflight.insight.documents.environment import period_text
-from lockflight.insight.documents.overview import Completeness, audit_overview
+from lockflight.insight.documents.overview import Completeness, SharedRecords, audit_overview, shared_records
 from lockflight.insight.population import HEADERS, people_in, recorded_changes
 from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit import left
@@ -124,7 +124,7 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
     why the list is complete. If that cannot be shown, the exit code is 1.
     """
     begin, finish = _period(start, end)
-    recorded = _read_period(app, root, archive, begin, finish)
+    recorded, _ = _read_period(app, root, archive, begin, finish)
     rows = recorded_changes(recorded.records, begin, finish, tier)
     statement = view.statement(rows, recorded, begin, finish, tier)
     if app.as_data:
@@ -193,20 +193,23 @@ def overview(
         msg = "give either a quarter, or --from and --to"
         raise click.UsageError(msg)
     begin, finish = _period(start, end) if start and end else _quarter(quarter, app.now(), zone)
-    recorded = _read_period(app, root, archive, begin, finish)
+    recorded, shared = _read_period(app, root, archive, begin, finish)
     rows = recorded_changes(recorded.records, begin, finish, tier)
     complete = Completeness(view.statement(rows, recorded, begin, finish, tier, zone), recorded.findings)
-    report = audit_overview(recorded.records, begin, finish, complete, zone, tier)
+    report = audit_overview(recorded.records, begin, finish, complete, zone, tier, shared)
     period = quarter or period_text(begin, finish, zone)
     deliver(app, report, delivery, zone, period=period, signatures=("Prepared by", "Internal audit"))
 
 
-def _read_period(app: App, root: str, archive: Archive | None, begin: datetime, finish: datetime) -> view.Period:
+def _read_period(
+    app: App, root: str, archive: Archive | None, begin: datetime, finish: datetime
+) -> tuple[view.Period, SharedRecords]:
     chains, unreadable = records(app, root, archive)
     selected = {stack: chains.get(stack, []) for stack in stacks(app, chains) if stack != root}
     ended = finish if finish <= app.now() else None
     checked = [check(app, stack, chain, complete=archive is not None, ended=ended) for stack, chain in selected.items()]
-    return view.period(selected, checked, begin, finish, unreadable)
+    shared = shared_records(chains, root, begin, complete=archive is not None)
+    return view.period(selected, checked, begin, finish, unreadable), shared
 
 
 def _period(start: str, end: str) -> tuple[datetime, datetime]:

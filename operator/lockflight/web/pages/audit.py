@@ -7,6 +7,8 @@ from aiohttp import web
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Tier
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
+from lockflight.insight.documents.model import document
+from lockflight.insight.documents.overview import rules_section, shared_records
 from lockflight.insight.population import HEADERS, people_in, recorded_changes
 from lockflight.insight.views import audit as view
 from lockflight.policy.calendar.times import read_day
@@ -30,6 +32,7 @@ async def show(visit: Visit) -> web.Response:
     selected = [stack for stack in stacks if stack in query.getall("stack", [])] or stacks
     period = await trail.read_period(visit, all_chains, selected, begin, end)
     rows = recorded_changes(period.records, begin, end, tier)
+    changed_rules = rules_section(period.records, shared_records(all_chains, visit.site.root, begin), begin, end)
     return visit.page(
         "audit.html",
         title="Audit",
@@ -43,6 +46,7 @@ async def show(visit: Visit) -> web.Response:
         rows=[(row, view.population_row(row)) for row in rows],
         statement=view.statement(rows, period, begin, end, tier),
         findings=period.findings,
+        rules=document("Audit", "", changed_rules),
         command=f"lockflight audit population --from {first} --to {last_day}" + (f" --tier {tier}" if tier else ""),
     )
 

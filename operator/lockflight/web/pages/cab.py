@@ -95,6 +95,7 @@ async def show(visit: Visit) -> web.Response:
         not_ready=[item for item in items if not view.can_be_decided(item.change)],
         review=[change for change in agenda.to_review if not owes_ratification(change)],
         rules=agenda.rules,
+        all_rules=agenda.all_rules,
         roles=sorted({role for item in to_approve if item.together for role in item.roles}),
         command=f"lockflight cab agenda -A --meeting {agenda.day}",
         decide_command=f"lockflight cab approve --meeting {agenda.day} --role ROLE",
