@@ -15,6 +15,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.documents.model import Document, Facts, clean, document, section, table
 from lockflight.insight.views.change import conflicts, coverage_rows, freezes, period, subject
 from lockflight.insight.views.drift import running_now
+from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.gates.rules import changes_since_approval
 
@@ -96,6 +97,8 @@ def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str
     yield "Freezes", freezes(change, zone)
     if spec.release or spec.releases:
         yield "Tests and UAT", f"not passed: {status.not_passed}" if status.not_passed else "all environments passed"
+    if status.replaced_failures:
+        yield "Replaced failures", ". ".join(describe_replacements(change))
     yield "Expected downtime", (impact.downtime if impact else None) or "not stated"
     yield "Affected customers", (impact.customers if impact else None) or "not stated"
     yield "Impact on security", (impact.security if impact else None) or "not stated"
@@ -191,6 +194,7 @@ def dump_item(change: ChangeRequest, zone: ZoneInfo) -> dict[str, object]:
         "nextFreeSlot": status.next_free_slot.dump() if status.next_free_slot else None,
         "freezes": [row.dump() for row in status.freezes],
         "notPassed": status.not_passed,
+        "replacedFailures": [each.dump() for each in status.replaced_failures],
         "externalRefs": [ref.dump() for ref in spec.external_refs],
         "phase": status.phase.value if status.phase else None,
         "waitsFor": status.waits_for,
@@ -212,6 +216,8 @@ def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
         topics.append("emergency")
     if any(e.decision == "Approved" and e.plan_digest != status.plan_digest for e in status.approvals):
         topics.append("its plan changed after an approval")
+    if status.replaced_failures:
+        topics.append(f"{', '.join(dict.fromkeys(each.check for each in status.replaced_failures))} failed at first")
     if status.conflicts:
         topics.append(f"conflicts with {', '.join(dict.fromkeys(row.change for row in status.conflicts))}")
     if any(row.closes_schedule for row in status.freezes):
