@@ -291,3 +291,37 @@ async def test_whoever_may_read_nothing_is_told_to_choose_a_stack(api: KubeApi, 
     with pytest.raises(RefusedError, match="choose your stack: lockflight -n STACK ui"):
         await run(Access(kubeconfig=str(tmp_path / "kubeconfig")), namespaces=["default"], root=ROOT, port=0,
                   zone=ZoneInfo("UTC"), opened=pytest.fail)  # fmt: skip
+
+
+COMPARISON = "https://github.com/bank/payments/compare/1a2b3c4...5d6e7f8"
+COVERS = {
+    "environment": "production",
+    "since": ["2.3.0"],
+    "versions": ["2.4.1", "2.4.0"],
+    "workItems": [{"id": "PAY-240", "title": "<b>Skipped</b> work", "version": "2.4.0"}],
+    "comparisons": [{"base": "1a2b3c4", "head": "5d6e7f8", "url": COMPARISON}],
+}
+
+
+async def test_pages_and_reports_show_the_releases_in_between(api: KubeApi, opened: Open) -> None:
+    for kind, name, covers in (("ChangeRequest", "chg-1042", [COVERS]), ("Promotion", "payments-2.4.1-uat", COVERS)):
+        stored = api.get(kind, "payments", name)
+        api.put({**stored, "status": {**stored["status"], "covers": covers}})
+    browser = await opened("alice")
+    for path in (CHANGE, SIGN_OFF, "/cab", "/releases/payments/payments-2.4.1"):
+        page = await (await browser.get(BASE + path)).text()
+        assert "PAY-240" in page, path
+        assert COMPARISON in page, path
+        assert "<b>Skipped" not in page, path
+
+
+async def test_the_page_of_an_emergency_names_what_else_holds_it(api: KubeApi, opened: Open) -> None:
+    freeze = {"namespace": ROOT, "name": "year-end", "reason": "audit", "override": [{"role": "cto"}]}
+    gate = {"environment": "production", "gate": "Freeze", "reason": "FreezeActive", "message": "", "freezes": [freeze]}
+    drift = {"environment": "production", "gate": "Drift", "reason": "DriftDetected", "message": "replicas differ"}
+    stored = api.get("ChangeRequest", "payments", "chg-1042")
+    api.put({**stored, "status": {**stored["status"], "obstacles": [gate, drift]}})
+    found = await text(await opened("alice"), CHANGE)
+    assert f"company-wide freeze {ROOT}/year-end (audit) until it is lifted" in found
+    assert "1 cto can override it" in found
+    assert found.count("gate Drift: replicas differ") == 1

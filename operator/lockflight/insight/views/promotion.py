@@ -13,6 +13,7 @@ from lockflight.api.release import Release
 from lockflight.insight.views.wording import when
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.approvals.failures import describe_replacement, replaced_results
+from lockflight.policy.changes.coverage import describe_versions
 
 _RAISE = (
     "lockflight -n {stack} change create --release {release} --env {environment} --title … --reason … "
@@ -194,6 +195,8 @@ def summary(promotion: Promotion) -> Iterator[str]:
     change = change_of(promotion)
     if change:
         yield f"under change {change}"
+    if status.covers is not None and status.covers.versions[1:]:
+        yield f"brings {describe_versions(status.covers)}"
     succeeded = find(status.conditions, reasons.SUCCEEDED)
     if succeeded is None:
         yield "the operator has not processed it yet"
