@@ -1089,7 +1089,7 @@ spec:
               approvals: []
               conditions:
               - lastTransitionTime: '1970-01-01T00:00:00Z'
-                message: 'no operator has processed this object yet: run lockflight board to see whether one is running'
+                message: 'no operator has processed this object yet: lockflight -n STACK board shows whether one runs'
                 reason: NotProcessed
                 status: Unknown
                 type: Ready

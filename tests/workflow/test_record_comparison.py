@@ -1,6 +1,7 @@
 """The operator compares its records with what Helm deployed, so that auditors need not read Secrets."""
 
 from collections.abc import Collection
+from dataclasses import replace
 from datetime import datetime, timedelta
 
 import pytest
@@ -173,7 +174,24 @@ async def test_a_deployment_is_compared_soon_and_until_then_a_period_can_end_bef
     assert as_auditor(fake, TARGET, ended=compared).findings == ()
     now = fake.clock.now()
     assert as_auditor(fake, TARGET, due=now - timedelta(hours=2)).findings == (), "the operator has time until then"
-    assert as_auditor(fake, TARGET, due=now + timedelta(hours=1)).findings == (finding,)
+    (overdue,) = as_auditor(fake, TARGET, due=now + timedelta(hours=1)).findings
+    assert (overdue.record, "--to" in overdue.message) == (finding.record, False), "audit verify has no such option"
+
+
+async def test_the_advised_end_of_a_period_is_before_what_the_comparison_left_out() -> None:
+    fake, comparer = await running()
+    await comparer.round()
+    fake.clock.advance(timedelta(minutes=5))
+    await fake.promote(await fake.release("1.1.0"), "integration")
+    await fake.settle()
+    fake.clock.advance(timedelta(minutes=5))
+    # As if the operator had compared now, up to the same record as before.
+    sealed = replace(last_comparison(fake.records()), at=fake.clock.now())
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("lockflight.insight.views.audit.last_comparison", lambda _: sealed)
+        (finding,) = as_auditor(fake, TARGET).findings
+        advised = datetime.fromisoformat(finding.message.rpartition("--to ")[2])
+        assert as_auditor(fake, TARGET, ended=advised).findings == ()
 
 
 async def test_a_namespace_that_is_newer_than_the_comparison_is_not_called_complete() -> None:

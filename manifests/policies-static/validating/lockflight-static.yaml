@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:a598efce6503037e766e12a8d37c8b711f5e4b5a6d9ca3cd5456dde270126b58 '
+      'sha256:68348774b506235f50dd431876bf59dc28908231878a0f836ef831e348a3ed65 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -76,7 +76,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfpromo ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/attestations/-","value":{"role":"…","step":"…","result":"Passed"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/attestations/-","value":{"role":"ROLE","step":"STEP","result":"Passed"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-

@@ -113,7 +113,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfcal ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"…","decision":"Approved"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"ROLE","decision":"Approved"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-

@@ -86,7 +86,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfchg ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/review/-","value":{"role":"…","outcome":"Successful","summary":"…"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/review/-","value":{"role":"ROLE","outcome":"Successful","summary":"SUMMARY"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-

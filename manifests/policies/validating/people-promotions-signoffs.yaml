@@ -113,7 +113,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfpromo ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/signOffs/-","value":{"role":"…","decision":"Approved"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/signOffs/-","value":{"role":"ROLE","decision":"Approved"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-

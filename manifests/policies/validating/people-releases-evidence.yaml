@@ -116,7 +116,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfrel ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/evidence/-","value":{"type":"…","result":"Passed"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/evidence/-","value":{"type":"TYPE","result":"Passed"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-

@@ -77,7 +77,7 @@ class Definitions:
                 while missing := missing.difference((await discover(self._client)).api_versions):  # noqa: ASYNC110
                     await asyncio.sleep(_POLL_SECONDS)
         if missing:
-            msg = f"the API server does not serve {min(missing)}: see the conditions in kubectl describe crd"
+            msg = f"the API server does not serve {min(missing)}: see the conditions in kubectl describe crd CRD"
             raise RefusedError(msg)
 
     async def _apply(self, namespace: str, obj: Manifest, *, only_missing: bool) -> bool:

@@ -225,7 +225,8 @@ _ONE_PURPOSE = Check(
 _RECORDS = Check(
     "variables.what != 'secrets' || !variables.secretType || variables.deployer || variables.collector",
     "'Secrets with Helm revisions record what is deployed, so only the deployer can write them in namespace ' + "
-    "variables.place + ': to deploy or roll back a release, use lockflight promote'",
+    "variables.place + ': to deploy or roll back a release, use "
+    "lockflight -n STACK promote RELEASE --env ENVIRONMENT'",
     "Forbidden",
 )
 

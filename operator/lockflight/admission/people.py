@@ -121,7 +121,7 @@ LISTS = (
         creator_known=False,
         approves="false",
         decision="",
-        sample='"comment":"…"',
+        sample='"comment":"COMMENT"',
     ),
     PeopleList(
         plural="changerequests",
@@ -136,7 +136,7 @@ LISTS = (
         phase_advice="reviews are possible in phase Review, after the change was implemented",
         approves="true",
         decision="",
-        sample='"outcome":"Successful","summary":"…"',
+        sample='"outcome":"Successful","summary":"SUMMARY"',
         excluded="oldObject.?spec.?implementer.orValue('') == variables.user || variables.submissions.exists(s, "
         "s.?by.orValue('') == variables.user) || variables.was.?findings.orValue([]).exists(f, "
         "f.?changedBy.orValue('') == variables.user)",
@@ -192,7 +192,7 @@ LISTS = (
         creator_known=False,
         approves="false",
         decision="",
-        sample='"step":"…","result":"Passed"',
+        sample='"step":"STEP","result":"Passed"',
         service_accounts=True,
         open="has(variables.entry.verification) ? variables.was.?phase.orValue('') == 'AwaitingVerification' && "
         "variables.was.?verification.orValue([]).exists(v, v.name == string(variables.entry.verification) && "
@@ -307,7 +307,7 @@ def _variables(row: PeopleList) -> dict[str, str]:
         "how": (
             f"'kubectl -n ' + variables.stack + ' patch {row.short_name} ' + variables.name + "
             f'\' --subresource=status --type=json -p \\\'[{{"op":"add","path":"/status/{row.field}/-",'
-            f'"value":{{"{row.role_key}":"…",{row.sample}}}}}]\\\'\''
+            f'"value":{{"{row.role_key}":"{row.role_key.upper()}",{row.sample}}}}}]\\\'\''
         ),
     }
 
@@ -429,8 +429,8 @@ def _person(row: PeopleList) -> Iterator[Check]:
         yield Check(
             "!variables.approves || !variables.creator.startsWith('system:serviceaccount:') || "
             "variables.submissions.exists(s, s.?generation.orValue(0) == variables.generation)",
-            "'this object was created by automation, so a person must submit it first: lockflight change submit ' + "
-            "variables.name",
+            "'this object was created by automation, so a person must submit it first: lockflight -n ' + "
+            "variables.stack + ' change submit ' + variables.name",
         )
     if row.approves != "false":
         excluded = f" && !({row.excluded})" if row.excluded else ""

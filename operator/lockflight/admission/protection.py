@@ -122,8 +122,8 @@ def _rule_objects() -> list[dict[str, Any]]:
                 + permission
                 + " : 'you cannot change this rule: ask for the permission govern on ' + "
                 + permission
-                + " + (variables.freeze ? '. To end a freeze early, use lockflight freeze lift ' + variables.name : "
-                "'')",
+                + " + (variables.freeze ? '. To end a freeze early, use lockflight -n ' + variables.stack + "
+                "' freeze lift ' + variables.name + ' --reason WHY' : '')",
                 "Forbidden",
             )
         ],
@@ -263,8 +263,9 @@ def governance_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
                 ),
                 Check(
                     "variables.collector || !variables.freeze || !variables.governed || variables.over",
-                    "'freeze ' + variables.name + ' may still apply: lift it with lockflight freeze lift ' + "
-                    "variables.name + ', get that approved, then delete it'",
+                    "'freeze ' + variables.name + ' may still apply: lift it with lockflight -n ' + "
+                    "request.namespace + ' freeze lift ' + variables.name + ' --reason WHY, get that approved, then "
+                    "delete it'",
                     "Forbidden",
                 ),
             ],

@@ -529,7 +529,7 @@ _NOT_PROCESSED: dict[str, Any] = {
             "type": "Ready",
             "status": "Unknown",
             "reason": reasons.NOT_PROCESSED,
-            "message": "no operator has processed this object yet: run lockflight board to see whether one is running",
+            "message": "no operator has processed this object yet: lockflight -n STACK board shows whether one runs",
             "lastTransitionTime": "1970-01-01T00:00:00Z",
         }
     ],

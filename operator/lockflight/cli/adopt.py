@@ -206,5 +206,6 @@ def _notes(
         yield f"Helm does not record where charts come from: replace {_PLACEHOLDER} with your registry"
     if any(helm_release.values for helm_release in helm_releases):
         yield "the values are copied as they are: move secrets to a Secret, and reference it in valuesFrom"
-    yield f"namespace {namespace} needs its labels and its deployer: lockflight stack init shows both"
-    yield f"then: lockflight promote {release['metadata']['name']} --env {environment}"
+    yield f"namespace {namespace} needs its labels and its deployer: lockflight stack init STACK shows both"
+    meta = release["metadata"]
+    yield f"then: lockflight -n {meta['namespace']} promote {meta['name']} --env {environment}"

@@ -142,7 +142,9 @@ def _resolved(app: App, name: str, timeout: timedelta) -> Release:
         release = get(app, Release, name)
         return release if release.status.digest else None
 
-    return wait_for(app, timeout, look, lambda: f"the charts of release {name} are not resolved; see lockflight board")
+    return wait_for(
+        app, timeout, look, lambda: f"the charts of release {name} are not resolved; see {app.command('board')}"
+    )
 
 
 _FILE = click.Path(dir_okay=False, path_type=Path)

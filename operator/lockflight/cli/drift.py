@@ -1,28 +1,32 @@
 """``drift show``, ``revert``, and ``accept``: show and resolve differences from what was last promoted."""
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import click
 
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import find
+from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftState, DriftStatus
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
-from lockflight.api.promotion import Action
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Group
-from lockflight.cli.objects import edit, get, list_all
+from lockflight.cli.objects import edit, get, list_all, wait_for
 from lockflight.cli.options import application_argument, complete_changes, confirm, environment_option, yes_option
 from lockflight.cli.promote import ensure_promotion
+from lockflight.cli.stack_objects import readable_objects
 from lockflight.policy.changes.unauthorized import record_name
+from lockflight.policy.terms.commands import close_guard_command
 
 _NEVER = datetime.min.replace(tzinfo=UTC)
+_RECORDED_WITHIN = timedelta(minutes=3)
+"""The operator usually takes a second. After a restart, the environment has to wait for its turn."""
 
 
 @click.group(cls=Group, renamed={"put-back": "revert", "take-over": "accept"})
@@ -37,7 +41,7 @@ def drift() -> None:
 @pass_app
 def show(app: App, *, environment: str, application: str | None) -> None:
     """List every field that differs from what was last promoted. Values of Secrets are never shown."""
-    current = get(app, Environment, environment)
+    current = _up_to_date(app, environment, application)
     rows = _drift_rows(current, application)
     if app.as_data:
         output.show_data(app, [row.dump() for row in rows])
@@ -77,7 +81,7 @@ def accept(app: App, *, environment: str, change: str, yes: bool) -> None:
         msg = f"change {change} is for {', '.join(change_request.spec.environments)}: name a change for {environment}"
         raise CliError(msg)
     only = get(app, Release, change_request.spec.release).spec.application if change_request.spec.release else None
-    current = get(app, Environment, environment)
+    current = _up_to_date(app, environment, only)
     rows = [r for r in _drift_rows(current, only) if r.state is DriftState.DRIFTED and r.digest]
     if not rows:
         msg = f"nothing of {only or 'what the change brings'} drifted in {environment}: there is nothing to accept"
@@ -112,13 +116,10 @@ def revert(app: App, *, environment: str, application: str | None, yes: bool) ->
     The operator reverts it from Helm's revision as soon as no freeze prevents it. If the environment does not
     record unauthorized changes, the running release is promoted again instead.
     """
-    current = get(app, Environment, environment)
+    current = _up_to_date(app, environment, application)
     rows = [r for r in _drift_rows(current, application) if r.state is DriftState.DRIFTED and r.digest]
     if not rows:
-        msg = (
-            f"no drift in {environment} is known: there is nothing to revert. If a gate has just reported drift, try "
-            "again in a minute"
-        )
+        msg = f"no drift in {environment} is known: there is nothing to revert"
         raise CliError(msg)
     records = {
         (row.namespace, row.application): _record(app, current.in_cluster_of(row), row.application) for row in rows
@@ -142,7 +143,44 @@ def revert(app: App, *, environment: str, application: str | None, yes: bool) ->
         emergency = find(current.status.conditions, reasons.BREAK_GLASS_ACTIVE)
         target = namespace_in(row.namespace)
         if emergency is not None and emergency.status == "True" and f"namespace {target}:" in emergency.message:
-            output.note(f"it is reverted when the emergency access has ended: lockflight guard close {target}")
+            output.note(f"it is reverted when the emergency access has ended: {close_guard_command(row.namespace)}")
+
+
+def _up_to_date(app: App, name: str, application: str | None) -> Environment:
+    """The environment, once it lists the drift that gate Drift reports. Raises TimedOutError.
+
+    The gate compares for itself before a promotion starts, so it can be the first to know.
+    """
+    current = get(app, Environment, name)
+    reported = _only_known_to_gates(app, current, application)
+    if not reported:
+        return current
+    output.note(f"gate Drift has just found drift in {name}: waiting for the operator to record it")
+
+    def look() -> Environment | None:
+        found = get(app, Environment, name)
+        if _only_known_to_gates(app, found, application):
+            return None
+        # From UAT on, the record of the unauthorized change follows, and a revert is requested there.
+        rows = [row for row in found.status.drift if row.digest and row.application in reported]
+        recorded = all(_record(app, found.in_cluster_of(row), row.application) for row in rows)
+        return found if recorded or found.spec.tier.rank < Tier.UAT.rank else None
+
+    return wait_for(app, _RECORDED_WITHIN, look, lambda: f"the drift is not recorded; see {app.command('board')}")
+
+
+def _only_known_to_gates(app: App, environment: Environment, application: str | None) -> set[str]:
+    """The applications for which a waiting promotion reports drift that the environment does not list."""
+    releases = {
+        promotion.spec.release_ref.name
+        for promotion in readable_objects(app, Promotion, app.namespace)
+        if promotion.spec.environment_ref.name == environment.metadata.name
+        and promotion.status.phase in (Phase.WAITING, Phase.ON_HOLD)
+        and any(gate.reason in (reasons.DRIFT_DETECTED, reasons.DRIFT_CHANGED) for gate in promotion.status.gates)
+    }
+    reported = {get(app, Release, name).spec.application for name in releases}
+    listed = {row.application for row in environment.status.drift if row.state is not DriftState.UNCHANGED}
+    return {name for name in reported - listed if application in (None, name)}
 
 
 def _running(environment: Environment, application: str) -> str:

@@ -44,7 +44,7 @@ def show(app: App, *, environment: str, release: str | None, root: str) -> None:
     objects = read_stack(app, root)
     effective = objects.effective_environments.get(environment)
     if effective is None:
-        msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: lockflight board shows them'
+        msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: see {app.command("board")}'
         raise NotFoundError(msg)
     release_object = get(app, Release, release) if release else None
     stands = _stands(objects, release_object, environment, app.now()) if release_object is not None else None

@@ -47,7 +47,7 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
     release_object = get(app, Release, release)
     objects = read_stack(app, root)
     if environment not in objects.effective_environments:
-        msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: lockflight board shows them'
+        msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: see {app.command("board")}'
         raise NotFoundError(msg)
     path = forecast_path(objects, release_object, environment, app.now())
     gates_then = _then(objects, release_object, path, parse_time(day)) if day else None

@@ -130,7 +130,7 @@ def ensure_promotion(
                 _note_missing_change(app, release_name, environment_name)
         return created, "created"
     subject = f"{release_name} to {environment_name}"
-    msg = f"somebody else keeps creating promotions of {subject}: check lockflight board, then try again"
+    msg = f"somebody else keeps creating promotions of {subject}: check {app.command('board')}, then try again"
     raise CliError(msg)
 
 
@@ -142,7 +142,9 @@ def _note_missing_change(app: App, release: str, environment: str) -> None:
         is_for_it = change.spec.release == release and environment in change.spec.environments
         if is_for_it and not is_used and not (phase and phase.ended):
             return
-    command = app.command(f"change new --release {release} --env {environment} --assessment … --security-impact …")
+    command = app.command(
+        f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT"
+    )
     output.note(f"that needs a new change: run {command}, and promote again once it is approved")
 
 
@@ -214,7 +216,8 @@ def _check_same_change(existing: Promotion, change: str | None) -> None:
             )
             raise CliError(msg)
         state = f"runs under {current_change}" if current_change else "names no change"
-        msg = f"promotion {existing.metadata.name} exists and {state}: lockflight abort {existing.metadata.name} first"
+        meta = existing.metadata
+        msg = f"promotion {meta.name} exists and {state}: lockflight -n {meta.namespace} abort {meta.name} first"
         raise CliError(msg)
 
 

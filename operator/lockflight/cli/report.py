@@ -23,7 +23,15 @@ from lockflight.cli.objects import get, list_all
 from lockflight.cli.options import parse_time, root_option
 from lockflight.cli.stack_objects import calendars_of_stack, objects_in_root, zone_of_calendars
 from lockflight.cli.writers.files import Delivery, deliver, document_options
-from lockflight.insight.documents.cadence import HEADERS, RECENT, cadence_document, figures, recent_rows, verdict
+from lockflight.insight.documents.cadence import (
+    HEADERS,
+    RECENT,
+    cadence_document,
+    delivery_document,
+    figures,
+    recent_rows,
+    verdict,
+)
 from lockflight.insight.documents.change import change_record
 from lockflight.insight.documents.environment import environment_history, period_text
 from lockflight.insight.documents.model import Material
@@ -221,17 +229,18 @@ def cadence(
     limits = Thresholds(min_trains, max_failure_rate, max_emergencies, min_automated)
     environments = [e for e in list_all(app, Environment, app.namespace) if e.spec.tier is Tier.PRODUCTION]
     calendars = calendars_of_stack(app, name, root, environments)
-    if not calendars:
-        msg = (
-            f"no environment of tier Production in {app.namespace} follows a ReleaseCalendar: name one with --calendar"
-        )
+    if not environments and not calendars:
+        msg = f"{app.namespace} has no environment of tier Production: name a calendar with --calendar"
         raise CliError(msg)
-    calendar = calendars[0]
     promotions, names = list_all(app, Promotion, app.namespace), [e.metadata.name for e in environments]
     releases = {r.metadata.name: r for r in list_all(app, Release, app.namespace)}
     changes = {c.metadata.name: c for c in list_all(app, ChangeRequest, app.namespace)}
-    metrics = maturity(_last(app, calendar, count), promotions, releases, changes, names, limits)
     recent = recent_figures(promotions, releases, changes, names, app.now())
+    if not calendars:
+        _without_trains(app, recent, delivery)
+        return
+    calendar = calendars[0]
+    metrics = maturity(_last(app, calendar, count), promotions, releases, changes, names, limits)
     if delivery.form or delivery.target:
         cadence_report = cadence_document(app.namespace, calendar, metrics, recent, app.now())
         deliver(app, cadence_report, delivery, ZoneInfo(calendar.spec.time_zone))
@@ -245,6 +254,17 @@ def cadence(
     output.show_table(output.table(RECENT, recent_rows(recent)))
     click.echo()
     output.line(verdict(calendar, metrics))
+
+
+def _without_trains(app: App, recent: Sequence[RecentFigures], delivery: Delivery) -> None:
+    """Show the delivery figures of a stack that follows no calendar."""
+    if delivery.form or delivery.target:
+        deliver(app, delivery_document(app.namespace, recent), delivery, ZoneInfo("UTC"))
+    elif app.as_data:
+        output.show_data(app, {"calendar": None, "trains": [], "recent": [_recent_data(row) for row in recent]})
+    else:
+        output.show_table(output.table(RECENT, recent_rows(recent)))
+        output.note("no environment of tier Production follows a ReleaseCalendar: for trains, name one with --calendar")
 
 
 def _last(app: App, calendar: ReleaseCalendar, count: int) -> Sequence[TrainStatus]:

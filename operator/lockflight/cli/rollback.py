@@ -207,7 +207,7 @@ def _raised(app: App, request: RollbackRequest) -> str:
 
     release, environment = request.release.metadata.name, request.target.metadata.name
     verb, suffix = ("remove", "remove") if request.removes else ("back to", "back")
-    command = f"lockflight promote {release} --env {environment}"
+    command = f"lockflight -n {app.namespace} promote {release} --env {environment}"
     plan = {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [command]}
     if not request.removes and not request.steps:
         plan = {"strategy": Strategy.HELM_ROLLBACK, "steps": []}

@@ -22,6 +22,7 @@ from lockflight.insight.views.board import Stack, by_name, stacks
 from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
 from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
 from lockflight.policy.plans.whole_difference import WholeDifference
+from lockflight.policy.terms.commands import create_release_command
 
 
 @click.command(cls=Command)
@@ -86,7 +87,7 @@ def _show_board(app: App, stack: Stack) -> None:
     ]
     output.show_table(output.table(["application", *names], rows))
     if not rows:
-        output.note("no releases yet: create one with lockflight release create")
+        output.note(f"no releases yet: create one with {create_release_command(stack.name)}")
     listed = by_name((*stack.moving, *stack.turned_away))
     if listed:
         click.echo()

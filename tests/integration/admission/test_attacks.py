@@ -13,7 +13,7 @@ BRANCHES = {
     "system:masters deletes a release that runs": "this release runs somewhere or is being promoted",
     "deleting all at once": "this release runs somewhere or is being promoted",
     "lifting a freeze without the right": "you cannot lift this freeze: ask for the permission lift on freezewindows/",
-    "the board shortens a freeze": "To end a freeze early, use lockflight freeze lift",
+    "the board shortens a freeze": "To end a freeze early, use lockflight -n ",
     "another role": "you cannot approve as 'ecab': ask for the permission approve on approvalroles/ecab in "
     "namespace admission",
     "a merge patch that drops a rejection": "patch lfchg",

@@ -169,7 +169,7 @@ def test_a_passed_environment_is_reported() -> None:
 
 def test_a_missing_environment_ends_with_3() -> None:
     result = run(stack(), "plan", "payments-2.4.0", "--env", "nowhere")
-    assert (result.exit_code, "lockflight board shows them" in result.stderr) == (3, True)
+    assert (result.exit_code, result.stderr.endswith(" board\n")) == (3, True)
 
 
 def test_holders_of_a_role_are_named_if_rbac_is_readable() -> None:

@@ -79,7 +79,7 @@ def test_a_rollback_has_its_own_name_and_change() -> None:
 def test_an_open_promotion_under_another_change_is_an_error() -> None:
     result = run(_api(promotion("2.4.0", "uat", change="chg-1")), *UAT, "--change", "chg-2")
     assert result.exit_code == 1
-    assert "runs under chg-1: lockflight abort" in result.stderr
+    assert "runs under chg-1: lockflight -n payments abort" in result.stderr
 
 
 @pytest.mark.parametrize(

@@ -102,10 +102,11 @@ def test_figures_and_thresholds_are_available_as_data(api: FakeApi) -> None:
     assert found["thresholds"]["maxChangeFailureRate"] == 0.15
 
 
-def test_the_report_needs_a_calendar(api: FakeApi) -> None:
+def test_without_a_calendar_the_report_has_the_delivery_figures(api: FakeApi) -> None:
     api.put(environment("production", "Production"))
     result = run(api, "report", "cadence")
-    assert (result.exit_code, "name one with --calendar" in result.stderr) == (1, True)
+    assert (result.exit_code, "name one with --calendar" in result.stderr) == (0, True)
+    assert "30 days" in result.stdout
 
 
 def test_the_report_can_be_written_as_a_document(api: FakeApi) -> None:

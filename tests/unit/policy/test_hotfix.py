@@ -311,7 +311,8 @@ def test_a_later_release_must_include_the_running_hotfix(spec: dict[str, Any], o
     assert found.open is open_
     if not open_:
         assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.HOTFIX_NOT_INCLUDED)
-        assert "lockflight -n payments release create … --includes payments-2.3.2" in found.message
+        create = "lockflight -n payments release create --application payments --version VERSION --chart CHART"
+        assert f"{create} --includes payments-2.3.2" in found.message
 
 
 def test_a_release_of_the_same_content_does_not_hide_the_hotfix() -> None:

@@ -63,8 +63,8 @@ spec:
     reason: Forbidden
   - expression: variables.collector || !variables.freeze || !variables.governed || variables.over
     messageExpression: |-
-      'freeze ' + variables.name + ' may still apply: lift it with lockflight freeze lift '
-      + variables.name + ', get that approved, then delete it'
+      'freeze ' + variables.name + ' may still apply: lift it with lockflight -n ' + request.namespace
+      + ' freeze lift ' + variables.name + ' --reason WHY, get that approved, then delete it'
     message: refused by lockflight-governance
     reason: Forbidden
 ---

@@ -317,7 +317,8 @@ spec:
       variables.what != 'secrets' || !variables.secretType || variables.deployer || variables.collector
     messageExpression: |-
       'Secrets with Helm revisions record what is deployed, so only the deployer can write them in namespace '
-      + variables.place + ': to deploy or roll back a release, use lockflight promote'
+      + variables.place
+      + ': to deploy or roll back a release, use lockflight -n STACK promote RELEASE --env ENVIRONMENT'
     message: refused by lockflight-guard
     reason: Forbidden
   - expression: |-

@@ -122,7 +122,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfchg ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"…","decision":"Approved"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/approvals/-","value":{"role":"ROLE","decision":"Approved"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-
@@ -197,8 +197,8 @@ spec:
       || !variables.creator.startsWith('system:serviceaccount:')
       || variables.submissions.exists(s, s.?generation.orValue(0) == variables.generation)
     messageExpression: |-
-      'this object was created by automation, so a person must submit it first: lockflight change submit '
-      + variables.name
+      'this object was created by automation, so a person must submit it first: lockflight -n '
+      + variables.stack + ' change submit ' + variables.name
     message: refused by lockflight-people-changerequests-approvals
     reason: Invalid
   - expression: |-

@@ -71,7 +71,7 @@ spec:
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfchg ' + variables.name
-      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/submissions/-","value":{"role":"…","comment":"…"}}]\''
+      + ' --subresource=status --type=json -p \'[{"op":"add","path":"/status/submissions/-","value":{"role":"ROLE","comment":"COMMENT"}}]\''
   validations:
   - expression: '!variables.operator || variables.old == variables.new'
     messageExpression: |-

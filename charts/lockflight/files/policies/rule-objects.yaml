@@ -95,7 +95,12 @@ spec:
           + variables.name + ' in namespace ' + variables.stack
       : 'you cannot change this rule: ask for the permission govern on ' + variables.resource + '/'
         + variables.name + ' in namespace ' + variables.stack
-        + (variables.freeze ? '. To end a freeze early, use lockflight freeze lift ' + variables.name : '')
+        + (
+          variables.freeze
+            ? '. To end a freeze early, use lockflight -n ' + variables.stack + ' freeze lift '
+              + variables.name + ' --reason WHY'
+          : ''
+        )
     message: refused by lockflight-rule-objects
     reason: Forbidden
 ---

@@ -29,6 +29,12 @@ def cadence_document(
     return document("Release cadence", subtitle, section("Trains", rows), recent_section(recent), advice, zone=zone)
 
 
+def delivery_document(stack: str, recent: Iterable[RecentFigures]) -> Document:
+    """The figures of a stack that follows no calendar, and so has no trains."""
+    trains = section("Trains", text("No production environment here follows a release calendar."))
+    return document("Release cadence", f"Stack {stack}", trains, recent_section(recent))
+
+
 def recent_section(recent: Iterable[RecentFigures]) -> Section | None:
     """The delivery figures (DORA) of each production environment."""
     rows = table([header.capitalize() for header in RECENT], recent_rows(recent), "There is no production environment.")

@@ -138,9 +138,13 @@ def _sealed_findings(
         if limit is None or r.spec.instant < limit
     ]
     if later_actions:
+        # A comparison leaves out the newest actions, so these may be older than it.
+        end = min(sealed.at, *(record.spec.instant for record in later_actions))
+        # Only commands without a period give ``due``.
+        shorter = f", or end the period before it, with --to {end:%Y-%m-%dT%H:%M:%SZ}" if due is None else ""
         yield missing(
-            f"is newer than the operator's last comparison with Helm's storage ({compared_at}): try again in an hour, "
-            f"or end the period before it, with --to {sealed.at:%Y-%m-%dT%H:%M:%SZ}",
+            f"is newer than the operator's last comparison with Helm's storage ({compared_at}): try again in an hour"
+            f"{shorter}",
             later_actions[0].metadata.name,
         )
     elif ended is not None and sealed.at < ended:

@@ -349,7 +349,7 @@ def diff_command(change: ChangeRequest) -> str:
 
 def field_notes(plan: ChangePlan, change: ChangeRequest | None = None) -> Iterator[str]:
     """What the table of fields does not show, and how to see it."""
-    command = diff_command(change) if change is not None else "lockflight diff"
+    command = diff_command(change) if change is not None else "lockflight -n STACK diff CHANGE"
     if plan.more_changes is None:
         yield f"The fields cannot be compared: {plan.changes_problem or 'the operator has not done so yet'}"
     elif not plan.changes:

@@ -15,6 +15,7 @@ from lockflight.policy.approvals.required import lacks_submission, merge_role_co
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import HelmStatus, short_digest
 from lockflight.policy.terms.versions import version_order
@@ -301,7 +302,8 @@ def _first_release_with(hotfix: Release, releases: Mapping[str, Release]) -> str
 
 
 def _command(hotfix: Release) -> str:
-    return f"lockflight -n {hotfix.metadata.namespace} release create … --includes {hotfix.metadata.name}"
+    meta = hotfix.metadata
+    return f"{create_release_command(meta.namespace, hotfix.spec.application)} --includes {meta.name}"
 
 
 def _utc(when: datetime) -> str:

@@ -34,6 +34,7 @@ from lockflight.policy.changes.emergency import (
 )
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.commands import review_command
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights
 from lockflight.policy.terms.verdicts import Verdict
@@ -361,7 +362,7 @@ def _in_review(
         accepted = acceptance(overdue_debts(change, now))
         if accepted:
             meta = change.metadata
-            command = f"lockflight -n {meta.namespace} change review {meta.name} --role ROLE{accepted} …"
+            command = review_command(meta.namespace, meta.name) + accepted
             message += f". To accept what cannot be made up for: {command}"
         return ChangeState(ChangePhase.REVIEW, reasons.REVIEW_OUTSTANDING, message, until, approved=approved)
     if review is not None:
@@ -369,8 +370,8 @@ def _in_review(
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=approved)
     not_counted = f"; not counted: {', '.join(ignored)}" if ignored else ""
     message = (
-        f"{outcome}; needs a review: lockflight -n {change.metadata.namespace} change review {change.metadata.name} "
-        f"--role ROLE …{not_counted}{f'; still to settle: {owed}' if owed else ''}"
+        f"{outcome}; needs a review: {review_command(change.metadata.namespace, change.metadata.name)}"
+        f"{not_counted}{f'; still to settle: {owed}' if owed else ''}"
     )
     reason = reasons.IMPLEMENTED if approved else reasons.UNAUTHORIZED
     return ChangeState(ChangePhase.REVIEW, reason, message, until, approved=approved)

@@ -21,8 +21,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(
             reasons.POLICIES_NOT_ENFORCED,
             f"{'; '.join(self_test.problems)}: the platform team reinstalls the policies (helm upgrade of the "
-            "operator's chart, or lockflight guard policies if the API server loads them from files) and checks the "
-            "API server's audit log for who changed them",
+            "operator's chart, or lockflight guard policies FOLDER if the API server loads them from files) and "
+            "checks the API server's audit log for who changed them",
             now + RECHECK_INTERVAL,
         )
     if self_test.unknown:

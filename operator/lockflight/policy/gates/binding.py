@@ -59,7 +59,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(
             reasons.DEPLOYER_LACKS_PERMISSIONS,
             f"user {deployer_user(target)} may not install Helm releases in {target}: the platform team adds the "
-            "RoleBinding that lockflight stack init prints",
+            "RoleBinding that lockflight stack init STACK prints",
             now + RECHECK_INTERVAL,
         )
     if isinstance(s.plan, PlanProblem):

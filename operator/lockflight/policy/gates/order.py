@@ -18,7 +18,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if inputs.release.status.digest is None:
         return waiting(
             reasons.RELEASE_NOT_READY,
-            f"the charts of release {name} are not resolved yet: kubectl describe lfrel {name} shows why",
+            f"the charts of release {name} are not resolved yet: kubectl -n {inputs.snapshot.stack} describe lfrel "
+            f"{name} shows why",
         )
     if inputs.rollback:
         row = find_passage(inputs.snapshot, environment)

@@ -14,6 +14,7 @@ from lockflight.policy.changes.emergency import (
 )
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.commands import review_command
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
 
@@ -35,10 +36,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
         reviewers = [WaitingFor(who="reviewers", what=f"overdue debts of {name}") for name in names]
         accepted = acceptance(row for name, row in overdue if name == names[0])
+        namespace = next(c.metadata.namespace for c in other_changes if c.metadata.name == names[0])
         purpose = "to accept what cannot be made up for" if accepted else "to review it"
         message = (
-            f"{owed}: status.debts of the change says what is missing; {purpose}, run lockflight -n "
-            f"{inputs.snapshot.stack} change review {names[0]} --role ROLE{accepted} …"
+            f"{owed}: status.debts of the change says what is missing; {purpose}, run "
+            f"{review_command(namespace, names[0])}{accepted}"
         )
         return waiting(reasons.DEBT_OVERDUE, message, waiting_for=reviewers)
     times = [due_at for c in other_changes if (due_at := next_due_date(c, now)) is not None]

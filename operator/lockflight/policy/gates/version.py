@@ -7,6 +7,7 @@ from lockflight.api.common import Tier
 from lockflight.api.release import ReleaseType
 from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin, hotfix_status, wrong_base
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.plan import HelmStatus, short_digest, version_label
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.terms.versions import version_order
@@ -103,7 +104,8 @@ def _missing_hotfix(inputs: GateInput) -> Verdict | None:
             return denied(
                 reasons.HOTFIX_NOT_INCLUDED,
                 f"{inputs.effective.name} runs hotfix {name}, which {inputs.release.metadata.name} does not include: "
-                f"merge it, then create a new version with lockflight -n {inputs.snapshot.stack} release create … "
+                f"merge it, then create a new version with "
+                f"{create_release_command(inputs.snapshot.stack, inputs.release.spec.application)} "
                 f"--includes {name}",
             )
     return None

@@ -158,9 +158,17 @@ def _command(record: AuditRecordSpec) -> str:
 
 
 def announcements(
-    freezes: Iterable[FreezeWindow], calendars: Iterable[ReleaseCalendar], undecided: int, now: datetime
+    freezes: Iterable[FreezeWindow],
+    calendars: Iterable[ReleaseCalendar],
+    undecided: int,
+    now: datetime,
+    *,
+    root: str = "",
 ) -> Iterator[Item]:
-    """Freezes and meetings of the change board that begin within a day. ``undecided`` changes are on the agenda."""
+    """Freezes and meetings of the change board that begin within a day. ``undecided`` changes are on the agenda.
+
+    A calendar in the namespace ``root`` is for all stacks.
+    """
     for freeze in freezes:
         next_time, meta = freeze.status.next, freeze.metadata
         if (
@@ -193,6 +201,8 @@ def announcements(
                 at=meeting.at - _AHEAD,
                 title=plain(f"{meeting.name} at {format_utc(meeting.at)}: {undecided} open decisions"),
                 page=("cab",),
-                command=f"lockflight -n {meta.namespace} cab agenda",
+                command="lockflight cab agenda -A"
+                if meta.namespace == root
+                else f"lockflight -n {meta.namespace} cab agenda",
                 news=News.MEETING,
             )

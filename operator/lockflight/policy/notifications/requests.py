@@ -24,6 +24,7 @@ from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.commands import review_command
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import format_utc
@@ -140,7 +141,7 @@ def review_requests(
         title=plain(f"Review {meta.name}: {change.spec.title}"),
         details=tuple(plain(text) for text in (*open_debts_text, "Needed: a review by somebody who was not involved.")),
         page=("changes", meta.namespace, meta.name),
-        command=f"lockflight -n {meta.namespace} change review {meta.name} --role {role} …",
+        command=review_command(meta.namespace, meta.name, role),
         role=role,
         due=due,
         not_for=frozenset(barred_from_reviewing(change, release)),
@@ -203,7 +204,8 @@ def sign_off_requests(
                 at=waiting_since,
                 title=plain(f"Report the result of {name}: {subject} in {environment}"),
                 page=("promotions", meta.namespace, meta.name),
-                command=f"lockflight -n {meta.namespace} attest {meta.name} --step {name}",
+                command=f"lockflight -n {meta.namespace} attest {meta.name} --step {name} --role {role} "
+                "--result RESULT",
                 role=role,
                 due=due,
                 environments=((meta.namespace, environment),),

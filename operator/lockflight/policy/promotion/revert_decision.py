@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from lockflight.api import reasons
-from lockflight.api.address import namespace_in
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment, TargetStatus
@@ -17,6 +16,7 @@ from lockflight.policy.gates import evaluate
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.records import audit_subject
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.commands import close_guard_command
 
 MAX_TRIES: Final = 3
 """How often the same drift is reverted before people have to act."""
@@ -49,8 +49,7 @@ def why_not_reverted(
 ) -> str | None:
     """Return why the drift is not reverted now; empty if it is only too early, None if it can be reverted."""
     if break_glass:
-        name = namespace_in(row.namespace)
-        return f"emergency access is open: the drift is reverted after lockflight guard close {name}"
+        return f"emergency access is open: the drift is reverted after {close_guard_command(row.namespace)}"
     if not drift.to_roll_back and not drift.to_reinstall:
         return f"Helm cannot revert this drift: {redeploy_command(target, environment)}"
     last_revert = row.revert

@@ -1,0 +1,28 @@
+"""Commands that several messages tell people to run. What the reader replaces is in capitals, such as ROLE."""
+
+from lockflight.api.address import cluster_of, namespace_in
+
+
+def review_command(namespace: str, change: str, role: str = "ROLE") -> str:
+    """The command that reviews a change."""
+    return f"lockflight -n {namespace} change review {change} --role {role} --outcome OUTCOME --summary SUMMARY"
+
+
+def create_change_command(stack: str, release: str, environment: str) -> str:
+    """The command that raises a normal change, with everything that the gates ask of one."""
+    return (
+        f"lockflight -n {stack} change create --release {release} --env {environment} --title TITLE --reason WHY "
+        "--assessment RISK --security-impact IMPACT --strategy HelmRollback"
+    )
+
+
+def create_release_command(stack: str, application: str = "APPLICATION") -> str:
+    """The command that creates a new version of an application."""
+    return f"lockflight -n {stack} release create --application {application} --version VERSION --chart CHART"
+
+
+def close_guard_command(address: str) -> str:
+    """The command that ends break-glass access to a target namespace, which may be in another cluster."""
+    command = f"lockflight guard close {namespace_in(address)}"
+    cluster = cluster_of(address)
+    return f"{command} --context CONTEXT (your context for cluster {cluster})" if cluster else command
