@@ -15,7 +15,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import AlreadyExistsError, CliError, Group, NotFoundError, TimedOutError
-from lockflight.cli.evidence import EvidenceType, ParsedEvidence
+from lockflight.cli.evidence import ParsedEvidence, ReportsCommand, parse_evidence
 from lockflight.cli.objects import create as make
 from lockflight.cli.objects import first_problem, get, list_all, missing_operator, wait_for
 from lockflight.cli.options import ROOT, timeout_option
@@ -42,7 +42,7 @@ def release() -> None:
     """Create a release."""
 
 
-@release.command()
+@release.command(cls=ReportsCommand)
 @click.option("--application", required=True, help="Name of the application.")
 @click.option("--version", required=True, help="Semantic version.")
 @click.option(
@@ -91,10 +91,11 @@ def release() -> None:
 )
 @click.option(
     "--evidence",
-    metavar="TYPE=Passed[:URL] | [TYPE=]FILE.xml",
-    type=EvidenceType(),
+    metavar="TYPE=Passed[:URL] | [TYPE=]PATH",
     multiple=True,
-    help="Test result or JUnit report. The type of a report is unit-tests, unless TYPE is given.",
+    callback=lambda _context, _option, values: parse_evidence(values),
+    help="A result, or JUnit, TRX, or SARIF reports: a file, a folder, or a quoted glob; repeat. The reports of one "
+    "type are added up. Without TYPE, that is unit-tests or, for SARIF, static-analysis.",
 )
 @click.option("--from-git", is_flag=True, help="Read repository, revision, branch, tag, authors, and scope from Git.")
 @click.option("--repository", help="URL of the source repository.")

@@ -150,3 +150,23 @@ def test_the_digest_of_several_reports_covers_each_in_any_order():
     lines = sorted(sha256(FILES[name]) + "\n" for name in ("pass.xml", "fail.xml"))
     for options in ("--junit pass.xml --junit fail.xml", "--junit fail.xml --junit pass.xml"):
         assert attest(options)[0][0]["digest"] == sha256("".join(lines))
+
+
+@pytest.mark.parametrize(
+    ("values", "expected"),
+    [
+        ("fail.xml pass.xml", "unit-tests=Failed"),
+        ("none.xml pass.xml", "unit-tests=Passed"),
+        ("it=good lint=Passed it=fail.xml pass.xml", "it=Failed, lint=Passed, unit-tests=Passed"),
+        ("*.sarif", "static-analysis=Failed"),
+        (".", "unit-tests=Failed, static-analysis=Failed"),
+        ("unit-tests=Passed fail.xml", "unit-tests=Passed, unit-tests=Failed"),
+    ],
+)
+def test_a_release_gets_one_result_for_the_reports_of_each_type(values, expected):
+    api = FakeApi()
+    chart = ("--chart", "oci://registry.example/payments", "--digest", fakes.DIGEST)
+    evidence = [word for value in values.split() for word in ("--evidence", value)]
+    result = fakes.run(api, "release", "create", "--application", "payments", "--version", "2.4.0", *chart, *evidence)
+    assert result.exit_code == 0, result.output
+    assert results(api.objects["Release", fakes.STACK, NAME]["spec"]["evidence"]) == expected
