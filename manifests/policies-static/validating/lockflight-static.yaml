@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:68348774b506235f50dd431876bf59dc28908231878a0f836ef831e348a3ed65 '
+      'sha256:e8158a7ad203c6d4ff1680b0cc86559cd3ac4f1e4896f28331b2aaa8326bf428 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

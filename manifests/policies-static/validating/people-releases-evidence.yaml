@@ -113,6 +113,8 @@ spec:
         && !variables.standing.exists(e,
           e.?result.orValue('') == 'Failed' && e.?releaseDigest.orValue('') == variables.plan
         )
+      || variables.word == 'Failed'
+        && (size(variables.own) == 0 || variables.own[size(variables.own) - 1].result == 'Passed')
   - name: how
     expression: |-
       'kubectl -n ' + variables.stack + ' patch lfrel ' + variables.name
@@ -222,6 +224,10 @@ spec:
           e.?by.orValue('') == variables.user && e.?generation.orValue(0) == variables.generation
         )
       ) <= 16
+      || has(variables.entry.reason)
+        && variables.word != 'Failed'
+        && size(variables.own) > 0
+        && variables.own[size(variables.own) - 1].result == 'Failed'
     messageExpression: |-
       'you have reached the limit of ' + string(16) + ' entries for this generation'
     message: refused by lockflight-people-releases-evidence
@@ -238,6 +244,20 @@ spec:
     messageExpression: |-
       'your entry is for release digest ' + variables.entry.?releaseDigest.orValue('(none)')
       + ', but the digest of this release is ' + variables.plan + ': attest only what was tested'
+    message: refused by lockflight-people-releases-evidence
+    reason: Invalid
+  - expression: |-
+      !variables.judged
+      || variables.word == 'Failed'
+      || has(variables.entry.reason)
+      || ![
+        variables.standing.filter(e,
+          e.?by.orValue('') == variables.user && (e.result == 'Failed' || has(e.reason))
+        )
+      ].exists(own, size(own) > 0 && own[size(own) - 1].result == 'Failed')
+    messageExpression: |-
+      'you reported ' + string(variables.entry.type)
+      + ' as Failed, and replacing that needs a reason, which approvers will see: add --reason WHY to lockflight attest, or "reason":"WHY" to the entry. If these are reports of one run, it has failed: give them all to one lockflight attest'
     message: refused by lockflight-people-releases-evidence
     reason: Invalid
   - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'

@@ -185,6 +185,25 @@ spec:
         + '\' does not accept results now: report the result when status.steps is Authorized'
     message: refused by lockflight-people-promotions-attestations
     reason: Invalid
+  - expression: |-
+      !variables.judged
+      || variables.entry.?result.orValue('') != 'Passed'
+      || string(variables.entry.?comment.orValue('')).trim() != ''
+      || !variables.was.?verification.orValue([]).exists(v,
+          has(v.failedBefore) && v.name == string(variables.entry.?verification.orValue(''))
+        )
+        && ![
+          variables.old.filter(e,
+            e.?by.orValue('') == variables.user
+            && e.?step == variables.entry.?step
+            && e.?verification == variables.entry.?verification
+            && (e.result == 'Failed' || string(e.?comment.orValue('')).trim() != '')
+          )
+        ].exists(own, size(own) > 0 && own[size(own) - 1].result == 'Failed')
+    messageExpression: |-
+      'this was reported as Failed before, and replacing that needs a reason, which approvers will see: add --comment WHY to lockflight attest, or "comment":"WHY" to the entry'
+    message: refused by lockflight-people-promotions-attestations
+    reason: Invalid
   - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'
     messageExpression: |-
       'your decision is for generation ' + string(variables.entry.?generation.orValue(0))

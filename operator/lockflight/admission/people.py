@@ -89,9 +89,37 @@ class PeopleList:
     """Key of the entry that contains the name of the virtual resource."""
     digest_key: str = "planDigest"
     """Key of the entry that contains the digest it is bound to."""
+    also_heard: str = ""
+    """Further entries that are accepted even if the list is full, an expression."""
+    beyond_limit: str = ""
+    """Further entries that an account can add beyond its own limit, while the list has room: an expression."""
+    replaces_failure: Check | None = None
+    """The rule that replacing a failure needs a reason."""
     digest_is_final: bool = False
     """Whether that digest never changes once it is set, regardless of the observed generation."""
 
+
+# In both lists, a failure stands if it is the last of the account's entries that are failures or have a reason.
+_EVIDENCE_NEEDS_REASON = Check(
+    "!variables.judged || variables.word == 'Failed' || has(variables.entry.reason) || "
+    "![variables.standing.filter(e, e.?by.orValue('') == variables.user && (e.result == 'Failed' || has(e.reason)))]"
+    ".exists(own, size(own) > 0 && own[size(own) - 1].result == 'Failed')",
+    "'you reported ' + string(variables.entry.type) + ' as Failed, and replacing that needs a reason, which approvers "
+    'will see: add --reason WHY to lockflight attest, or "reason":"WHY" to the entry. If these are reports of one '
+    "run, it has failed: give them all to one lockflight attest'",
+)
+_RESULT_NEEDS_REASON = Check(
+    "!variables.judged || variables.entry.?result.orValue('') != 'Passed' || "
+    "string(variables.entry.?comment.orValue('')).trim() != '' || "
+    "!variables.was.?verification.orValue([]).exists(v, has(v.failedBefore) && "
+    "v.name == string(variables.entry.?verification.orValue(''))) && "
+    "![variables.old.filter(e, e.?by.orValue('') == variables.user && e.?step == variables.entry.?step && "
+    "e.?verification == variables.entry.?verification && "
+    "(e.result == 'Failed' || string(e.?comment.orValue('')).trim() != ''))]"
+    ".exists(own, size(own) > 0 && own[size(own) - 1].result == 'Failed')",
+    "'this was reported as Failed before, and replacing that needs a reason, which approvers will see: add "
+    '--comment WHY to lockflight attest, or "comment":"WHY" to the entry\'',
+)
 
 LISTS = (
     PeopleList(
@@ -194,6 +222,7 @@ LISTS = (
         decision="",
         sample='"step":"STEP","result":"Passed"',
         service_accounts=True,
+        replaces_failure=_RESULT_NEEDS_REASON,
         open="has(variables.entry.verification) ? variables.was.?phase.orValue('') == 'AwaitingVerification' && "
         "variables.was.?verification.orValue([]).exists(v, v.name == string(variables.entry.verification) && "
         "v.state == 'Running' && has(v.role)) : "
@@ -227,6 +256,12 @@ LISTS = (
         role_key="type",
         digest_key="releaseDigest",
         digest_is_final=True,
+        # A pass can always be corrected, also if an earlier failure of that type was replaced.
+        also_heard="variables.word == 'Failed' && "
+        "(size(variables.own) == 0 || variables.own[size(variables.own) - 1].result == 'Passed')",
+        beyond_limit="has(variables.entry.reason) && variables.word != 'Failed' && size(variables.own) > 0 && "
+        "variables.own[size(variables.own) - 1].result == 'Failed'",
+        replaces_failure=_EVIDENCE_NEEDS_REASON,
     ),
 )
 
@@ -301,6 +336,7 @@ def _variables(row: PeopleList) -> dict[str, str]:
             f"variables.own[size(variables.own) - 1].?{row.decision}.orValue('') != 'Withdrawn' || "
             f"variables.word == '{row.rejection}' && !variables.standing.exists(e, "
             f"e.?{row.decision}.orValue('') == '{row.rejection}' && e.?{row.digest_key}.orValue('') == variables.plan)"
+            + (f" || {row.also_heard}" if row.also_heard else "")
             if row.decision
             else "false"
         ),
@@ -474,7 +510,8 @@ def _person(row: PeopleList) -> Iterator[Check]:
     )
     yield Check(
         f"!variables.judged || variables.heard || size(variables.new.filter(e, e.?by.orValue('') == variables.user && "
-        f"e.?generation.orValue(0) == variables.generation)) <= {limit}",
+        f"e.?generation.orValue(0) == variables.generation)) <= {limit}"
+        + (f" || {row.beyond_limit}" if row.beyond_limit else ""),
         f"'you have reached the limit of ' + string({limit}) + ' entries for this generation'",
     )
 
@@ -484,6 +521,8 @@ def _binding(row: PeopleList) -> Iterator[Check]:
         yield from _plan(row)
     if row.open:
         yield Check(f"!variables.judged || ({row.open})", row.closed_message)
+    if row.replaces_failure:
+        yield row.replaces_failure
     if row.required_phase:
         yield Check(
             f"!variables.approves || variables.was.?phase.orValue('') == {literal(row.required_phase)}",

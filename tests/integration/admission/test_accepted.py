@@ -122,6 +122,25 @@ def test_a_pipeline_attests_evidence_and_a_person_waives_it(cluster: ClusterLike
     assert found[1]["groups"] == ["qa", "system:authenticated"]
 
 
+def test_a_failure_is_heard_and_can_be_replaced_after_an_account_reached_its_limit(world: World) -> None:
+    release = world.planned("releases")
+
+    def report(result: str, **more: str) -> None:
+        world.append_entries("robot", release, {"type": "unit-tests", "result": result, **more})
+
+    report("Failed")
+    report("Passed", reason="the database was down")
+    for _ in range(14):
+        report("Passed")
+    with pytest.raises(RefusedError, match="reached the limit"):
+        report("Passed", reason="once more")
+    report("Failed", reason="a reason for a failure replaces nothing")
+    with pytest.raises(RefusedError):
+        report("Passed")
+    report("Passed", reason="it was down again")
+    assert [e["result"] for e in world.entries(release)[-3:]] == ["Passed", "Failed", "Passed"]
+
+
 def test_evidence_is_accepted_before_the_operator_processed_a_hold(world: World) -> None:
     release = world.planned("releases")
     world.send("jo", "PATCH", release.path, {"spec": {"hold": {"reason": "triage"}}}, MERGE_PATCH)

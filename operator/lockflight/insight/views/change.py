@@ -16,6 +16,7 @@ from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.wording import Fact, one_line, short, when
 from lockflight.policy.approvals.decisions import change_approvals
+from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
@@ -154,6 +155,7 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = 
         # Nothing is planned, so there is no release, risk, or rollback plan.
         return
     yield from _release(change_diff)
+    yield from _replaced_failures(change_diff)
     yield from () if brief else coverage_facts(status.covers)
     if spec.hotfix:
         yield Fact("hotfix", f"{spec.hotfix.defect}, confirmed by the calendar's hotfix approvals")
@@ -281,6 +283,11 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
     yield Fact("passed", ", ".join(p.name for p in release.status.environments if p.signed) or "nothing yet")
     if change_diff.change.status.not_passed:
         yield Fact("not passed", change_diff.change.status.not_passed)
+
+
+def _replaced_failures(change_diff: ChangeDiff) -> Iterator[Fact]:
+    if replaced := describe_replacements(change_diff.change, change_diff.release):
+        yield Fact("replaced failures", f"{len(replaced)} result(s) failed at first", replaced)
 
 
 def _risk(change: ChangeRequest) -> Iterator[Fact]:
@@ -466,6 +473,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
             else None,
             "evidence": [e.dump() for e in change_diff.release.spec.evidence] if change_diff.release else [],
             "attested": [e.dump() for e in change_diff.release.status.evidence] if change_diff.release else [],
+            "replacedFailures": [each.dump() for each in change_diff.change.status.replaced_failures],
             "countedEvidence": dict(change_diff.counted_evidence),
         },
         "releases": [row.dump() for row in change.spec.releases or ()],

@@ -16,12 +16,15 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/evidence.md."""
     required = required_evidence(inputs.effective.spec)
-    if not required:
-        return not_applicable("this environment requires no evidence")
     s = inputs.snapshot
     # A deployment that an earlier version began can be resumed before the release's status is written.
     legacy = legacy_evidence(inputs.release, (s.promotion,))
     release = inputs.release.with_fields(status=inputs.release.status.with_fields(legacy_evidence=legacy))
+    replaced = [describe_replacement(each) for each in replaced_failures(release, s.upstream_promotions)]
+    if not required:
+        # Only gates that apply are shown, and whoever approves here has to see what failed earlier.
+        message = "; ".join(("this environment requires no evidence", *replaced))
+        return passed(message) if replaced else not_applicable(message)
     results = [evidence_status(release, inputs.effective.spec, kind, s.rights, s.signatures, now) for kind in required]
     failed = [row for row in results if row.failed_by]
     if failed:
@@ -29,7 +32,6 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     missing = [row for row in results if not row.given]
     if missing:
         return _missing(missing, s.stack, inputs.release.metadata.name, now)
-    replaced = [describe_replacement(each) for each in replaced_failures(release, s.upstream_promotions)]
     return passed(
         "; ".join((*(row.providers for row in results), *replaced)),
         retry_at=min((row.until for row in results if row.until), default=None),

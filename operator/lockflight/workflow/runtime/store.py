@@ -354,7 +354,9 @@ def _same(one: AnyObject, other: AnyObject) -> bool:
 def _trimmed(obj: AnyObject) -> AnyObject:
     """The object without large fields that are not needed any more: most objects are finished promotions."""
     if isinstance(obj, Promotion) and obj.status.phase is not None and obj.status.phase.final:
-        slim = {"gates": (), "verification": (), "forecast": None, "history": ()}
+        # External results are small, and a later promotion and its approvers have to know of a failure.
+        external = tuple(row for row in obj.status.verification if row.role is not None)
+        slim = {"gates": (), "verification": external, "forecast": None, "history": ()}
         return obj.with_fields(status=obj.status.with_fields(**slim))
     if isinstance(obj, ChangeRequest) and obj.status.phase in ENDED and any(p.all_changes for p in obj.status.plans):
         plans = tuple(plan.with_fields(all_changes=None) for plan in obj.status.plans)
