@@ -41,8 +41,9 @@ def _relay(person: str) -> Act:
 
 def _fill_with_groups(world: World, who: str) -> None:
     change = world.planned()
+    groups = ("cab", *(f"{number:080}" for number in range(2000)))
     for _ in range(4):
-        world.append_entries(who, change, entry())
+        world.send(who, "PATCH", change.status, append("approvals", entry()), JSON_PATCH, as_user="al", as_group=groups)
 
 
 def _before_the_plan(world: World, who: str) -> None:
@@ -485,7 +486,7 @@ _CHANGES: dict[str, _Tries] = {
         ("a relay approves whatever the plan is now", "relay", _approve(onBehalfOf="bob")),
         ("a relay rejects whatever the plan is now", "relay", _approve(onBehalfOf="bob", decision="Rejected")),
     ),
-    "has no room for another entry": (("filling the object with groups", "joiner", _fill_with_groups),),
+    "has no room for another entry": (("filling the object with groups", "admin", _fill_with_groups),),
     "use a service account in a separate namespace": (
         ("a relay that whoever works in the stack could use", "insider", _relay("bob")),
     ),

@@ -37,7 +37,6 @@ CRDS = asset("crds")
 CROWD = tuple(Person(f"member-{n}", ("cab", *group_ids(1000))) for n in range(4))
 PEOPLE = (
     *CROWD,
-    Person("joiner", ("cab", *(f"{n:080}" for n in range(2000)))),
     Person("alice", ("cab",)),
     Person("bob", ("cab",)),
     Person("erin", ("ecab",)),

@@ -8,6 +8,8 @@ from pathlib import Path
 from time import monotonic, sleep
 from typing import Any, Self
 
+from urllib3 import HTTPHeaderDict
+
 from tests.apiserver import ApiServer, RequestRefusedError
 from tests.documents import parsed
 from tests.waiting import MAX_WAIT
@@ -48,10 +50,12 @@ class Caller:
         body: object = None,
         content: str = "application/json",
         as_user: str = "",
-        as_group: str = MASTERS,
+        as_group: str | tuple[str, ...] = MASTERS,
     ) -> dict[str, Any]:
         """Send a request, optionally impersonating ``as_user``. Raises RefusedError unless the status is 2xx."""
-        headers = {"Impersonate-User": as_user, "Impersonate-Group": as_group} if as_user else {}
+        groups = (as_group,) if isinstance(as_group, str) else as_group
+        impersonation = [("Impersonate-User", as_user), *(("Impersonate-Group", group) for group in groups)]
+        headers = HTTPHeaderDict(impersonation if as_user else [])
         try:
             return self._api.send(method, path, body, content, headers)
         except RequestRefusedError as refusal:
@@ -198,7 +202,7 @@ class World:
         content: str = "application/json",
         *,
         as_user: str = "",
-        as_group: str = MASTERS,
+        as_group: str | tuple[str, ...] = MASTERS,
         again: bool = False,
     ) -> dict[str, Any]:
         """Send a request as a user. With ``again``, the object may already exist."""
