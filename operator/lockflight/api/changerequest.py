@@ -605,13 +605,15 @@ class ChangeRequest(Schema):
         Cel(
             f"!has(oldSelf.status) || !has(oldSelf.status.phase) || !(oldSelf.status.phase in {_phases(ENDED)}) || "
             "size(self.status.approvals) == size(oldSelf.status.approvals)",
-            "this change has ended, so it cannot be decided: create another one, or use lockflight change reopen",
+            "this change has ended, so it cannot be decided: create another one, or use "
+            "lockflight -n STACK change reopen CHANGE",
             "status.approvals",
         ),
         Cel(
             "!has(self.spec.cancel) || has(oldSelf.spec.cancel) || !has(oldSelf.status) || "
             "!has(oldSelf.status.phase) || oldSelf.status.phase != 'Review'",
-            "a change that was carried out cannot be canceled: review it with lockflight change review",
+            "a change that was carried out cannot be canceled: review it with "
+            "lockflight -n STACK change review CHANGE --role ROLE --outcome OUTCOME --summary SUMMARY",
             "spec.cancel",
         ),
         Cel(

@@ -1,6 +1,7 @@
 """The context of a command: API server, namespace, output format, and clock."""
 
 import os
+import shlex
 import sys
 import time
 from collections.abc import Callable
@@ -50,8 +51,14 @@ class App:
         return self.api.namespace
 
     def command(self, rest: str) -> str:
-        """A command to run next, in the namespace that was chosen for this one."""
-        return f"lockflight -n {self.chosen_namespace} {rest}" if self.chosen_namespace else f"lockflight {rest}"
+        """A command to run next, in the same namespace and cluster, whichever are current by then."""
+        return self.command_in(self.namespace, rest)
+
+    def command_in(self, namespace: str | None, rest: str) -> str:
+        """A command to run next in the same cluster. ``namespace`` is None if it does not work in a stack."""
+        options = {"-n": namespace, "--context": self.context, "--kubeconfig": self.kubeconfig}
+        given = [word for option, value in options.items() if value for word in (option, value)]
+        return f"{shlex.join(['lockflight', *given])} {rest}"
 
     @property
     def as_data(self) -> bool:

@@ -1,5 +1,6 @@
 """``cab``: agenda, decisions, and minutes of a meeting of the change advisory board."""
 
+import shlex
 from collections.abc import Callable, Sequence
 from datetime import date, datetime
 from typing import Any
@@ -10,11 +11,12 @@ import click
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.kinds import BY_NAME
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import Group
+from lockflight.cli.commands import CliError, ForbiddenError, Group
 from lockflight.cli.decide import DecisionOptions, condition_option, decide_on_changes
 from lockflight.cli.objects import list_all
 from lockflight.cli.options import behalf_option, comment_option, role_option, root_option, selector_option, yes_option
@@ -72,8 +74,18 @@ def agenda(
         return
     _show(items, app.now())
     if items.to_decide:
-        command = "lockflight -n STACK {}".format if all_namespaces else app.command
-        output.note(f"for all differences: {command('diff CHANGE')}; to approve: {command('cab approve --role ROLE')}")
+        selected = f" -l {shlex.quote(selector)}" if selector else ""
+        for namespace in _namespaces(items.to_decide):
+            differences = app.command_in(namespace, "diff CHANGE")
+            approval = app.command_in(namespace, f"cab approve --meeting {items.day} --role ROLE")
+            output.note(f"for all differences: {differences}; to approve: {approval}{selected}")
+    for rule in items.rules:
+        name = f"{BY_NAME[rule.kind].short}/{rule.metadata.name}"
+        output.note(f"to approve a rule: {app.command_in(rule.metadata.namespace, f'rule approve {name} --role ROLE')}")
+
+
+def _namespaces(changes: Sequence[ChangeRequest]) -> list[str]:
+    return sorted({change.metadata.namespace for change in changes})
 
 
 def _show(items: view.Agenda, now: datetime) -> None:
@@ -97,7 +109,6 @@ def _show(items: view.Agenda, now: datetime) -> None:
             output.line(f"{view.rule_name(rule)}: {rule.status.approvals_summary or 'no approvals yet'}", 2)
             for difference in view.rule_differences(rule):
                 output.line(difference, 4)
-        output.note("to approve a rule: lockflight rule approve KIND/NAME --role ROLE")
 
 
 def _agenda(app: App, meeting: datetime | None, selector: str | None, root: str, *, everywhere: bool) -> view.Agenda:
@@ -174,7 +185,9 @@ def approve(
         if change not in to_approve and change.metadata.name not in left_out:
             output.note(f"{change.metadata.name}: cannot be decided yet: {change.status.waits_for or 'not processed'}")
     if not to_approve:
-        output.note("nothing to approve")
+        if not changes and not app.chosen_namespace:
+            _check_other_stacks(app, items, selector, role)
+        output.note(f"nothing to approve in {app.namespace}")
         return
     decide_on_changes(
         app,
@@ -182,6 +195,21 @@ def approve(
         "Approved",
         DecisionOptions(role, comment, yes, on_behalf_of, condition),
     )
+
+
+def _check_other_stacks(app: App, items: view.Agenda, selector: str | None, role: str) -> None:
+    """Raises CliError if the current namespace may only be the wrong one: changes wait elsewhere, or it is no stack."""
+    try:
+        others = view.agenda(list_all(app, ChangeRequest, None, selector), [], items.day, items.zone)
+    except ForbiddenError:
+        namespaces = [] if list_all(app, Environment, app.namespace) else ["STACK"]
+    else:
+        namespaces = _namespaces([*others.to_decide, *filter(owes_ratification, others.to_review)])
+    if namespaces:
+        selected = f" -l {shlex.quote(selector)}" if selector else ""
+        commands = [app.command_in(each, f"cab approve --meeting {items.day} --role {role}") for each in namespaces]
+        msg = f"no change waits in the current namespace, {app.namespace}: name the stack"
+        raise CliError("\n  ".join([f"{msg}:", *(command + selected for command in commands)]))
 
 
 @cab.command()

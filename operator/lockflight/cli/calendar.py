@@ -225,4 +225,4 @@ def _show_train(view: TrainView, holders: dict[str, RoleHolders]) -> None:
         output.heading("Other changes to production at that time")
         output.show_table(output.table(OTHER_HEADERS, other_rows(view, zone)))
     if view.passengers:
-        output.note("for one release: lockflight plan RELEASE --env ENVIRONMENT")
+        output.note("for one release: lockflight -n STACK plan RELEASE --env ENVIRONMENT")

@@ -292,7 +292,7 @@ def refusal(status: int, text: bytes) -> CliError:
             if "denied request" in message:
                 return CliError(message)
             if message.endswith('in the namespace "default"'):
-                return ForbiddenError(f"{message}; name the stack: lockflight -n STACK …")
+                return ForbiddenError(f"{message}; name the stack with -n STACK")
             # The API server also answers this for a namespace that does not exist.
             checks = "--namespace and kubectl auth whoami" if " in the namespace " in message else "kubectl auth whoami"
             return ForbiddenError(f"{message}; ask for this permission, or check {checks}")

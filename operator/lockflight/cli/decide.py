@@ -292,7 +292,8 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
     meta, status = rule_object.metadata, rule_object.status
     if status.plan_digest is None or status.observed_generation != meta.generation:
         problem = "the operator has not processed its latest version, or it needs no approval"
-        msg = f"{kind.short} {name} cannot be decided on: {problem}; see kubectl describe {kind.short} {name}"
+        command = f"kubectl -n {app.namespace} describe {kind.short} {name}"
+        msg = f"{kind.short} {name} cannot be decided on: {problem}; see {command}"
         raise CliError(msg)
 
     def show() -> None:

@@ -223,7 +223,8 @@ def _check_severity(incident: Mapping[str, Any], target: Environment) -> None:
     if allowed and severity not in allowed:
         msg = (
             f"{target.metadata.name} only accepts emergencies of severity {', '.join(allowed)}, but "
-            f"{incident['id']} is {severity}: raise a normal change (lockflight change new)"
+            f"{incident['id']} is {severity}: raise a normal change: "
+            f"lockflight -n {target.metadata.namespace} change new --release RELEASE --env {target.metadata.name}"
         )
         raise CliError(msg)
 

@@ -212,7 +212,8 @@ def open_(app: App, target: str, reason: str, length: str) -> None:
         output.show_data(app, changed)
         return
     click.echo(
-        f"emergency access to namespace {target} is open until {until}; to end it: lockflight guard close {target}"
+        f"emergency access to namespace {target} is open until {until}; to end it: "
+        f"{app.command_in(None, f'guard close {target}')}"
     )
 
 

@@ -63,7 +63,8 @@ def reopen(app: App, *, change: str, schedule_start: str | None, schedule_end: s
     ended = get(app, ChangeRequest, change)
     if ended.status.phase not in _ENDED_UNUSED or ended.spec.unauthorized is not None:
         phase = ended.status.phase or ChangePhase.NEW
-        advice = "create another one: lockflight change new" if phase.ended else "edit it instead, if necessary"
+        another = app.command("change new --release RELEASE --env ENVIRONMENT")
+        advice = f"create another one: {another}" if phase.ended else "edit it instead, if necessary"
         msg = f"change {change} is {phase}: {advice}"
         raise CliError(msg)
     schedule = schedule_of(app, schedule_start, schedule_end)

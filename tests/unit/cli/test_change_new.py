@@ -187,7 +187,7 @@ def test_a_rejected_change_can_be_reopened_as_a_new_one() -> None:
     assert (spec["reason"], spec["title"]) == ("The backup was tested.", rejected["spec"]["title"])
     assert spec["externalRefs"] == [{"system": "lockflight", "id": "chg-1"}]
     assert "hold" not in spec
-    assert "lockflight promote payments-2.4.0 --env production --change chg-1-2" in result.stderr
+    assert "lockflight -n payments promote payments-2.4.0 --env production --change chg-1-2" in result.stderr
     assert api.objects["ChangeRequest", STACK, "chg-1"] == rejected
 
 

@@ -169,4 +169,4 @@ def test_a_promotion_without_a_plan_cannot_be_signed_off(phase: str, plan: dict[
     api = FakeApi(promotion("2.4.0", "uat", phase, **({"plan": plan} if plan else {})))
     result = run(api, "sign-off", "payments-2.4.0-uat", "--role", "business", "--yes")
     assert result.exit_code == 1
-    assert "see lockflight why payments-2.4.0-uat" in result.stderr
+    assert "see lockflight -n payments why payments-2.4.0-uat" in result.stderr

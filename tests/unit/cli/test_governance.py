@@ -69,7 +69,7 @@ def test_a_freeze_begins_now_in_its_time_zone() -> None:
     result = run(api, "freeze", "now", "--reason", "Sev 1", "--tier", "Production", "--time-zone", "Europe/Berlin")
     assert result.stdout == (
         "freezewindows.lockflight.dev/freeze-20261124-120000 created, in force until lifted: "
-        "lockflight freeze lift freeze-20261124-120000 --reason WHY\n"
+        "lockflight -n payments freeze lift freeze-20261124-120000 --reason WHY\n"
     )
     assert _only(api)["spec"] == {
         "reason": "Sev 1",

@@ -71,7 +71,7 @@ def test_a_later_rollback_creates_a_change() -> None:
     name = "payments-2.2.0-production-back"
     assert made(server, "ChangeRequest", name)["rollbackPlan"]["strategy"] == "HelmRollback"
     assert made(server, "Promotion", "payments-2.2.0-production-rollback")["changeRequestRef"] == {"name": name}
-    assert f"lockflight approve {name}" in result.stderr
+    assert f"lockflight -n payments approve {name}" in result.stderr
 
 
 def test_a_removal_needs_a_change_with_action_remove() -> None:

@@ -20,7 +20,7 @@ def test_a_promotion_is_named_after_release_and_environment() -> None:
     api = _api()
     result = run(api, *UAT)
     assert result.stdout == "promotions.lockflight.dev/payments-2.4.0-uat created\n"
-    assert result.stderr == "to see what it is waiting for: lockflight why payments-2.4.0-uat\n"
+    assert result.stderr == "to see what it is waiting for: lockflight -n payments why payments-2.4.0-uat\n"
     assert api.objects["Promotion", STACK, "payments-2.4.0-uat"]["spec"] == {
         "releaseRef": {"name": "payments-2.4.0"},
         "environmentRef": {"name": "uat"},

@@ -99,7 +99,7 @@ def test_without_an_answer_it_is_deployed_unless_nothing_can_have_changed(
 def test_in_production_it_says_that_a_new_change_is_needed() -> None:
     api = stack(tier="Production")
     result = run(api, *UAT, clock=operator(api, "Pending"))
-    assert "lockflight change new --release payments-2.4.0 --env uat" in result.stderr
+    assert "lockflight -n payments change new --release payments-2.4.0 --env uat" in result.stderr
 
     api = stack(tier="Production")
     new_change = change()
@@ -182,4 +182,4 @@ def test_an_abort_that_comes_too_late_is_an_error(monkeypatch: pytest.MonkeyPatc
 
 def test_an_abort_says_that_a_verified_release_stays() -> None:
     result = run(stack("AwaitingSignOff"), "abort", FIRST)
-    assert "the release stays deployed: to undo that, run lockflight rollback payments --env uat" in result.stderr
+    assert "to undo that, run lockflight -n payments rollback payments --env uat" in result.stderr

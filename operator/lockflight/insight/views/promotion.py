@@ -14,14 +14,12 @@ from lockflight.insight.views.wording import when
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.approvals.failures import describe_replacement, replaced_results
 from lockflight.policy.changes.coverage import describe_versions
+from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
 
-_RAISE = (
-    "lockflight -n {stack} change create --release {release} --env {environment} --title … --reason … "
-    "--assessment … --security-impact … --strategy HelmRollback"
-)
+_RAISE = "{create_change}"
 _ANOTHER_CHANGE = f"this change can no longer open the gate; raise a new one: {_RAISE}"
-_EDIT = "kubectl -n {stack} edit lfchg; then have it approved again"
-_ANOTHER_VERSION = "release a new version: lockflight -n {stack} release create"
+_EDIT = "kubectl -n {change_namespace} edit lfchg {change}; then have it approved again"
+_ANOTHER_VERSION = "release a new version: {create_release}"
 _AGAIN = "lockflight -n {stack} promote {release} --env {environment}"
 _ALLOW = (
     "the platform team allows it with the output of lockflight stack rights CHART --stack-values FILE, then: "
@@ -46,9 +44,11 @@ _BY_REASON = {
     reasons.NOTHING_TO_REMOVE: "nothing to do: it has already been removed",
     reasons.RELEASE_NOT_DEPLOYED: "choose one that runs there: lockflight -n {stack} remove APPLICATION --env "
     "{environment}",
-    reasons.REQUIRED_BY_DEPENDENT: "first remove what requires it: lockflight -n {stack} remove APPLICATION --env …",
-    reasons.CHANGE_FOR_ANOTHER_ACTION: "raise a change for this action: lockflight -n {stack} change create, or "
-    "remove APPLICATION --env {environment} --reason … --assessment … --security-impact …",
+    reasons.REQUIRED_BY_DEPENDENT: "first remove what requires it: lockflight -n {stack} remove APPLICATION --env "
+    "{environment}",
+    reasons.CHANGE_FOR_ANOTHER_ACTION: f"raise a change for this action: {_RAISE}; or, for a removal: "
+    "lockflight -n {stack} remove {application} --env {environment} --reason WHY --assessment RISK "
+    "--security-impact IMPACT",
     reasons.UPSTREAM_RETIRED: "the platform team removes it from promotesFrom of {environment}",
     reasons.NEVER_VERIFIED_IN_ENVIRONMENT: "choose a release that ran here: lockflight -n {stack} board",
     reasons.NOT_RUNNING_UPSTREAM: "promote it upstream again, and keep it running there",
@@ -61,22 +61,24 @@ _BY_REASON = {
     "lockflight -n {stack} promote {release} --env {environment} --change CHANGE",
     reasons.SEVERITY_NOT_ALLOWED: f"raise a normal change: {_RAISE}; or correct spec.incident: {_EDIT}",
     reasons.INCIDENT_IN_FUTURE: f"correct spec.incident.openedAt: {_EDIT}",
-    reasons.APPROVALS_MISSING: "approvers review and approve it: lockflight -n {stack} approve {change} --role ROLE",
-    reasons.PLAN_CHANGED: "review the new plan, then approve again: lockflight -n {stack} approve {change} --role ROLE",
+    reasons.APPROVALS_MISSING: "approvers review and approve it: "
+    "lockflight -n {change_namespace} approve {change} --role ROLE",
+    reasons.PLAN_CHANGED: "review the new plan, then approve again: "
+    "lockflight -n {change_namespace} approve {change} --role ROLE",
     reasons.CREATOR_UNKNOWN: "the platform team installs the admission policies; then raise the change again",
     reasons.BASE_NOT_RUNNING: f"base the hotfix on what runs there; {_ANOTHER_VERSION} --hotfix-of RELEASE",
-    reasons.NOT_A_HOTFIX: "have it confirmed: lockflight -n {stack} change new --release {release} --env "
-    "production --hotfix DEFECT --assessment … --security-impact …",
+    reasons.NOT_A_HOTFIX: "have it confirmed in a change for production: lockflight -n {stack} change new "
+    "--release {release} --env ENVIRONMENT --hotfix DEFECT --assessment RISK --security-impact IMPACT",
     reasons.BASE_MISSING: f"the release that it names does not exist; {_ANOTHER_VERSION}",
     reasons.CALENDAR_MISSING: "the platform team creates the calendar, or corrects calendarRef: kubectl -n {stack} "
     "edit lfenv {environment}",
-    reasons.CALENDAR_INVALID: "the platform team corrects the calendar: kubectl -n {stack} get lfcal",
+    reasons.CALENDAR_INVALID: "the platform team corrects the calendar: kubectl get lfcal -A",
     reasons.TRAIN_UNKNOWN: f"the train that it names does not exist; {_ANOTHER_VERSION} --train NAME",
     reasons.LEAD_TIME_NOT_MET: f"wait, or move the schedule: {_EDIT}",
     reasons.SCHEDULE_NOT_STARTED: f"wait for it, or change the schedule: {_EDIT}",
     reasons.WINDOW_MISSING: f"give the change a schedule: {_EDIT}",
     reasons.WINDOW_CLOSED: "wait: it continues automatically when a window opens; see lockflight -n {stack} calendar",
-    reasons.WINDOW_INVALID: "the platform team corrects the calendar: kubectl -n {stack} get lfcal",
+    reasons.WINDOW_INVALID: "the platform team corrects the calendar: kubectl get lfcal -A",
 }
 
 _BY_GATE = {
@@ -106,11 +108,11 @@ _BY_GATE = {
     f"component declares is fixed: {_ANOTHER_VERSION}",
     reasons.ACCESS_LADDER: "see who has which access, and by which binding: lockflight -n {stack} env access "
     "{environment}; the platform team removes the excess permissions",
-    reasons.REVIEW_DEBT: "complete the overdue reviews and approvals listed by kubectl -n {stack} describe lfchg: "
-    "lockflight -n {stack} change review CHANGE --role ROLE, or approve CHANGE --role ROLE",
+    reasons.REVIEW_DEBT: "complete the overdue reviews and approvals listed by kubectl -n {stack} get lfchg: "
+    "{review}, or lockflight -n {stack} approve CHANGE --role ROLE",
     reasons.DRIFT: "see the drift: lockflight -n {stack} drift show --env {environment}; then revert it: "
     "lockflight -n {stack} drift revert --env {environment}; or accept it in a change: "
-    "lockflight -n {stack} drift accept --env {environment} --change CHANGE",
+    "lockflight -n {stack} drift accept --env {environment} --change {change}",
     reasons.CONCURRENCY: "wait: another promotion is running there; lockflight -n {stack} board shows which",
 }
 
@@ -132,12 +134,21 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
     step = _BY_REASON.get(gate.reason) or _BY_GATE.get(gate.name, "")
     unapproved = _UNAPPROVED.match(gate.message)
     step = step.replace("--role ROLE", f"--role {missing_role(gate.message)}")
+    stack, application = promotion.metadata.namespace, promotion.status.application or "APPLICATION"
+    release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
+    # A bulk change is in the operator's namespace, and is named with it.
+    change_namespace, _, change = (change_of(promotion) or (unapproved[1] if unapproved else "CHANGE")).rpartition("/")
     return step.format(
-        stack=promotion.metadata.namespace,
+        stack=stack,
+        application=application,
+        change_namespace=change_namespace or stack,
+        create_change=create_change_command(stack, release, environment),
+        create_release=create_release_command(stack, application),
+        review=review_command(stack, "CHANGE"),
         name=promotion.metadata.name,
-        release=promotion.spec.release_ref.name,
-        environment=promotion.spec.environment_ref.name,
-        change=change_of(promotion) or (unapproved[1] if unapproved else "CHANGE"),
+        release=release,
+        environment=environment,
+        change=change,
         lift=f"lockflight -n {freeze_namespace} freeze lift {freeze} --reason WHY",
     )
 

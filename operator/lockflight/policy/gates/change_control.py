@@ -5,7 +5,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType, Tier
+from lockflight.api.common import ChangeType
 from lockflight.api.environment import ChangeControl, NormalChange
 from lockflight.api.promotion import WaitingFor
 from lockflight.policy.approvals.decisions import change_approvals_for_target
@@ -21,6 +21,7 @@ from lockflight.policy.changes.risk import change_base, effective_risk, running_
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.commands import create_change_command
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS
@@ -76,12 +77,7 @@ def _no_change(inputs: GateInput) -> Verdict:
         )
         return waiting(reasons.CHANGE_MISSING, message)
     release, environment = inputs.release.metadata.name, inputs.effective.name
-    command = (
-        f"lockflight -n {stack} change create --release {release} --env {environment} --title … --reason … "
-        "--assessment … --strategy HelmRollback"
-    )
-    if inputs.effective.spec.tier is Tier.PRODUCTION:
-        command += " --security-impact …"
+    command = create_change_command(stack, release, environment)
     requester = WaitingFor(who="requester", what=f"create a change for {release} in {environment}")
     return waiting(
         reasons.NO_MATCHING_CHANGE,

@@ -98,7 +98,10 @@ async def show(visit: Visit) -> web.Response:
         all_rules=agenda.all_rules,
         roles=sorted({role for item in to_approve if item.together for role in item.roles}),
         command=f"lockflight cab agenda -A --meeting {agenda.day}",
-        decide_command=f"lockflight cab approve --meeting {agenda.day} --role ROLE",
+        decide_command="\n".join(
+            f"lockflight -n {namespace} cab approve --meeting {agenda.day} --role ROLE"
+            for namespace in sorted({item.change.metadata.namespace for item in (*to_approve, *ratify)})
+        ),
     )
 
 

@@ -59,8 +59,21 @@ async def show(visit: Visit) -> web.Response:
         problems=schedule.problems,
         trial=what_if,
         asked=visit.request.query,
-        command=f"lockflight -n {stacks[0] if stacks else 'STACK'} calendar {month:%Y-%m}",
+        command="\n".join(
+            f"lockflight -n {stack} calendar {month:%Y-%m}" for stack in _with_entries(objects, visit.site.root, stacks)
+        ),
     )
+
+
+def _with_entries(objects: ReadableObjects, root: str, stacks: Sequence[str]) -> Sequence[str]:
+    """The stacks that add something to the calendar. If none does, the first one shows what applies to all."""
+    return [
+        stack
+        for stack in stacks
+        if followed_calendars(objects, root, (stack,))
+        or objects.all(FreezeWindow, (stack,))
+        or any(change.spec.schedule for change in objects.all(ChangeRequest, (stack,)))
+    ] or stacks[:1]
 
 
 async def file(visit: Visit) -> web.Response:

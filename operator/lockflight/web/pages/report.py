@@ -13,9 +13,9 @@ from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.documents.cadence import cadence_document, recent_section
+from lockflight.insight.documents.cadence import cadence_document, delivery_document
 from lockflight.insight.documents.environment import environment_history
-from lockflight.insight.documents.model import Document, Material, document, section, text
+from lockflight.insight.documents.model import Document, Material
 from lockflight.insight.documents.release import release_note
 from lockflight.insight.documents.sources import T, about_environment, about_release, read_material
 from lockflight.insight.maturity import Thresholds, maturity
@@ -26,7 +26,6 @@ from lockflight.web.visit import Visit
 
 _AT_ONCE: Final = 16
 _TRAINS: Final = 6
-_WITHOUT_CALENDAR: Final = "No production environment here follows a release calendar."
 _DAYS: Final = (30, 90, 365)
 
 
@@ -83,8 +82,7 @@ async def delivery(visit: Visit) -> web.Response:
         figures = maturity(trains, promotions, releases, changes, production, Thresholds())
         cadence = cadence_document(stack, calendars[0], figures, recent, visit.now)
     else:
-        trains_section = section("Trains", text(_WITHOUT_CALENDAR))
-        cadence = document("Release cadence", f"Stack {stack}", trains_section, recent_section(recent))
+        cadence = delivery_document(stack, recent)
     return visit.page(
         "document.html",
         live=(stack,),

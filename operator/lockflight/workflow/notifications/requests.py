@@ -104,4 +104,5 @@ def beginning(deps: Deps, stack: str, requested: Iterable[Item]) -> Iterator[Ite
     """Freezes and meetings of a stack that begin within a day."""
     undecided = sum(1 for item in requested if item.kind == ChangeRequest.__name__)
     calendars = deps.store.list(ReleaseCalendar, stack)
-    return announcements(deps.store.list(FreezeWindow, stack), calendars, undecided, deps.clock.now())
+    freezes = deps.store.list(FreezeWindow, stack)
+    return announcements(freezes, calendars, undecided, deps.clock.now(), root=deps.options.root_namespace)
