@@ -250,6 +250,31 @@ def _evidence_too_early(world: World, who: str) -> None:
     world.append_entries(who, world.make("releases"), _word())
 
 
+def _replace_failure(*results: str) -> Act:
+    """Report these results, one after the other, without a reason."""
+
+    def act(world: World, who: str) -> None:
+        release = world.planned("releases")
+        for result in results:
+            world.append_entries(who, release, _word(result=result))
+
+    return act
+
+
+def _pass_failed_step(world: World, who: str) -> None:
+    promotion = world.planned("promotions")
+    world.observe(promotion, phase="Deploying", steps=[{"name": "load", "state": "Authorized", "role": "ops"}])
+    for result in ("Failed", "Passed"):
+        world.append(who, promotion, "attestations", {"role": "ops", "step": "load", "result": result, "comment": " "})
+
+
+def _pass_second_attempt(world: World, who: str) -> None:
+    promotion = world.planned("promotions")
+    row = {"name": "pen-test", "state": "Running", "role": "ops", "failedBefore": {"promotion": "first"}}
+    world.observe(promotion, phase="AwaitingVerification", verification=[row])
+    world.append(who, promotion, "attestations", {"role": "ops", "verification": "pen-test", "result": "Passed"})
+
+
 def _turn_evidence(world: World, who: str) -> None:
     release = world.planned("releases")
     world.append_entries(who, release, _word(result="Failed"))
@@ -553,6 +578,10 @@ _ATTESTATIONS: dict[str, _Tries] = {
         ("attesting a verification that Lockflight runs itself", "quinn", _verify(verification="smoke")),
         ("attesting a verification of what was superseded", "quinn", _verify(phase="Superseded")),
     ),
+    "replacing that needs a reason": (
+        ("passing a failed step with a blank reason", "quinn", _pass_failed_step),
+        ("passing a failed verification in a second promotion", "quinn", _pass_second_attempt),
+    ),
     "you cannot attest as": (
         ("attesting without the right", "nosy", _attest()),
         ("attesting as somebody else", "quinn", _attest(role="others")),
@@ -571,6 +600,10 @@ _EVIDENCE: dict[str, _Tries] = {
     "only through a wildcard, as cluster administrators do": (
         ("system:masters attests evidence", "admin", _evidence()),
         ("cluster-admin by binding waives", "super", _waive()),
+    ),
+    "replacing that needs a reason": (
+        ("one attest for each report", "quinn", _replace_failure("Passed", "Failed", "Passed")),
+        ("withdrawing a failure in order to pass", "quinn", _replace_failure("Failed", "Withdrawn")),
     ),
     "service accounts cannot waive evidence": (("a robot with the right waives", "robot", _waive()),),
     "four eyes": (
