@@ -1,7 +1,9 @@
 """An emergency change: one command, one approval, and what has to be made up for."""
 
+import shlex
 from typing import Any
 
+from tests.commands import run_lockflight
 from tests.e2e.stack import SMOKE, Stack, eventually
 
 RULE = {
@@ -82,3 +84,36 @@ def test_an_emergency_skips_gates_and_closes_after_its_debts_are_settled(stack: 
     settled = {row["gate"]: row["settledBy"] for row in stack.status("lfchg", change)["debts"]}
     assert settled["Ratification"] == "ratified by alice, bob"
     assert settled["Evidence"] == "accepted by bob as cab: tests were run by hand"
+
+
+def test_an_emergency_gets_past_a_freeze_with_the_commands_that_it_was_told(stack: Stack) -> None:
+    control = {"normal": {"approvals": [{"role": "cab"}]}, "emergency": {"approvals": [{"role": "ecab"}]}}
+    production = {"name": "production", "tier": "Production", "spec": {"promotesFrom": [], "changeControl": control}}
+    stack.install([production], people=PEOPLE)
+    freeze = {"reason": "audit", "timeZone": "UTC", "start": "2020-01-01T00:00:00"}
+    stack.create("FreezeWindow", "stop", freeze | {"override": {"approvals": [{"role": "cab"}]}}, person="petra")
+    stack.wait_for_condition("lffw", "stop", "Ready", "Active")
+    stack.release("0.9.0", source={"authors": ["Bob <bob>"]}, scope=[{"id": "PAY-9", "title": "skipped"}])
+    release = stack.release("1.0.0")
+
+    raised = stack.lockflight("emergency", "deploy", release, "--env", "production", "--incident", "INC-7", person="jo")
+    assert f"production: freeze {stack.name}/stop (audit) until it is lifted" in raised.stdout, raised.stderr
+    assert "production: gate" not in raised.stdout
+    change = f"inc-7-{release}-production"
+    assert "PAY-9 skipped (0.9.0)" in stack.lockflight("diff", change, person="erin").stdout
+
+    def run(beginning: str, person: str, *more: str) -> None:
+        line = next(line for line in raised.stdout.splitlines() if line.strip().startswith(beginning))
+        done = run_lockflight(stack.cluster, person, *shlex.split(line.partition(": lockflight ")[2]), *more)
+        assert done.returncode == 0, done.stderr
+
+    run("1 cab can override it", "jo")
+    eventually(lambda: stack.status("lfchg", change).get("observedGeneration") == 2, "the change to be assessed again")
+    run("To approve the override", "alice", "--yes")
+    run("approve:", "erin", "--yes")
+    stack.wait_for_phase(f"{release}-production", "Succeeded")
+    (kept,) = stack.status("lfchg", change)["covers"]
+    assert (kept["versions"], [author["name"] for author in kept["authors"]]) == (
+        ["1.0.0", "0.9.0"],
+        ["Bob <bob>", "jo"],
+    )
