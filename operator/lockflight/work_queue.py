@@ -43,7 +43,7 @@ class FairQueue(Generic[T]):
                 del self._groups[group]
 
     def next(self, may_start: Callable[[Hashable], bool] = lambda _: True) -> T | None:
-        """Remove and return the next item from the groups accepted by ``may``; None if there is none."""
+        """Remove and return the next item from the groups accepted by ``may_start``; None if there is none."""
         group = next(filter(may_start, self._groups), None) if self._groups else None
         if group is None:
             return None

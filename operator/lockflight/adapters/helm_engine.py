@@ -253,8 +253,8 @@ class HelmEngine:
     ) -> Finished:
         """Run a helm command to its end; see ``process.run``, which does the same with a program. Raises EngineError.
 
-        ``seen`` is the resourceVersion at which Helm's storage was just listed, so that the engine need not wait for
-        the latest state again.
+        ``listed_version`` is the resourceVersion at which Helm's storage was just listed, so that the engine need not
+        wait for the latest state again.
 
         ``approve`` is called with all objects before an upgrade applies any of them. Without it, upgrades fail.
 

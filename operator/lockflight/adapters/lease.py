@@ -183,7 +183,7 @@ class Election:
         return True
 
     def _won(self, number: int, started_at: float) -> None:
-        """Start or extend the term. ``began`` is from before the write was sent, because others count from after it."""
+        """Start or extend the term. ``started_at`` is from before the write, because others count from after it."""
         ends = started_at + self._duration.total_seconds()
         if self.term is not None:
             ends = max(ends, self.term.ends)

@@ -111,7 +111,7 @@ class Helm(Protocol):
     async def revisions(
         self, namespace: str, application: str | None, *, fresh: bool = True, adopted: Collection[str] = ()
     ) -> tuple[Revision, ...]:
-        """The revisions of Helm releases named ``<application>-<component>`` or ``also``; None: all of the namespace.
+        """The revisions of Helm releases named ``<application>-<component>`` or ``adopted``; None: all of them.
 
         One API call.
 

@@ -89,7 +89,7 @@ class Target(Protocol):
         ...
 
     async def forget_guard_changes(self, namespace: str, expected: str) -> None:
-        """Remove the annotation with changes to the guard of ``namespace``, if it still equals ``seen``."""
+        """Remove the annotation with changes to the guard of ``namespace``, if it still equals ``expected``."""
         ...
 
     async def deployer_may(self, namespace: str) -> bool:

@@ -34,7 +34,7 @@ class VersionStep(StrEnum):
     UNKNOWN = "Unknown"
 
     def within(self, limit: VersionBump) -> bool:
-        """Whether the version rises by at most ``most``. An unchanged version is within, a lower one is not."""
+        """Whether the version rises by at most ``limit``. An unchanged version is within, a lower one is not."""
         if self in (VersionStep.DOWN, VersionStep.UNKNOWN):
             return False
         return self is VersionStep.SAME or VersionBump(self.value).rank <= limit.rank
