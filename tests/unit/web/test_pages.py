@@ -112,6 +112,23 @@ async def test_a_business_user_signs_off_without_a_word_of_kubernetes(api: KubeA
     assert (entry["by"], entry["decision"]) == ("carol", "Approved")
 
 
+async def test_approvers_see_what_failed_at_first_and_why_it_was_replaced(api: KubeApi, opened: Open) -> None:
+    release = api.get("Release", "payments", "payments-2.4.1")
+    by_ci = {"by": "ci", "releaseDigest": release["status"]["digest"]}
+    release["status"]["evidence"] = [
+        {"type": "load-test", "result": "Failed", **by_ci},
+        {"type": "load-test", "result": "Passed", "reason": "the database was down", **by_ci},
+        {"type": "pen-test", "result": "Passed", **by_ci},
+        {"type": "pen-test", "result": "Failed", **by_ci},
+    ]
+    api.put(release)
+    found = await text(await opened("carol"), SIGN_OFF)
+    assert "load test failed, said ci. ci reported later that it passed: the database was down" in found
+    assert "pen test passed" not in found
+    found = await text(await opened("alice"), "/changes/payments/chg-1042")
+    assert "load-test first Failed, then Passed (by ci): the database was down" in found
+
+
 async def test_the_board_can_decide_many_changes_together_even_if_one_is_refused(api: KubeApi, opened: Open) -> None:
     browser = await opened("alice")
     page = await (await browser.get(BASE + "/cab")).text()
