@@ -37,6 +37,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
     "Operate": (
         "docs/install.md",
         "docs/rights.md",
+        "docs/persons.md",
         "docs/tiers.md",
         "docs/notifications.md",
         "docs/monitoring.md",

@@ -142,6 +142,20 @@ guard:
     # Maximum duration of the access, in h, m and s.
     longest: 4h
 
+# How names are attributed to persons, beyond the forms that are built in. See docs/persons.md.
+# Where rules need approval, a change here closes the gate Rules until the baselines are approved again.
+identities:
+  # Further forms of names, each with one *: {match: "*@old.bank.example", person: "*@bank.example"}
+  patterns: []
+  # Names that follow no pattern: {person: sam@bank.example, names: [sam@home.example, octosam]}
+  aliases: []
+  # IAM roles whose session names an identity provider sets: arn:aws:iam::111122223333:role/Okta-*
+  federatedRoles: []
+  # Pipelines and other programs that look like people: arn:aws:sts::111122223333:assumed-role/ci-*/*
+  programs: []
+  # Names that several people use, or that their holder can choose: oncall@bank.example
+  shared: []
+
 networkPolicy:
   enabled: true
   # Who may connect to the operator, for health and metrics (NetworkPolicyPeer list). Empty: everybody in the cluster.

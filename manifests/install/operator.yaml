@@ -1105,6 +1105,8 @@ spec:
           value: info
         - name: LOCKFLIGHT_GUARD
           value: '{"breakGlass":{"group":"lockflight-break-glass","longest":"4h"},"enforcement":{"Production":"Deny","UAT":"Deny"},"platforms":[],"root":"Deny","writers":[]}'
+        - name: LOCKFLIGHT_IDENTITIES
+          value: '{"aliases":[],"federatedRoles":[],"patterns":[],"programs":[],"shared":[]}'
         - name: LOCKFLIGHT_OBJECT_DAYS
           value: '90'
         ports:

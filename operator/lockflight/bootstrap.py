@@ -35,6 +35,7 @@ from lockflight.handlers.controller import Enqueuer, reconcile, urgency
 from lockflight.handlers.health import Http, Vitals
 from lockflight.handlers.kopf_runtime import Watches
 from lockflight.handlers.watch import Intake, Resync
+from lockflight.policy.terms.persons import Persons
 from lockflight.ports.audit import Archive
 from lockflight.ports.operator import Clock, Metrics, Severity
 from lockflight.settings import Settings
@@ -142,7 +143,8 @@ async def operator(
         )
         stack.push_async_callback(clusters.close)
         archive = _archive(settings)
-        trail = AuditTrail(cluster, clock, settings.root_namespace, archive)
+        persons = Persons(settings.identities)
+        trail = AuditTrail(cluster, clock, settings.root_namespace, archive, persons)
         guard = Guard.model_validate_json(settings.guard)
         helm = _helm(settings, clock, leader, environment, client)
         stack.push_async_callback(helm.close)
@@ -184,10 +186,13 @@ async def operator(
                 controllers=guard.subjects(),
                 break_glass=guard.break_glass.group,
                 guarded=frozenset(map(Tier, guard.tiers("Deny"))),
-                policies=partial(installed, guard=settings.guard, root=settings.root_namespace),
+                policies=partial(
+                    installed, guard=settings.guard, root=settings.root_namespace, identities=settings.identities
+                ),
                 target_policies=partial(installed, guard=settings.guard, root=settings.root_namespace, hub=False),
                 notification_hosts=settings.notification_hosts,
                 page_address=settings.page_address,
+                persons=persons,
             ),
         )
         queue = WorkQueue(

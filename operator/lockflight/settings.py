@@ -10,6 +10,7 @@ from pydantic import Field, field_validator
 from pydantic_settings import BaseSettings, NoDecode, SettingsConfigDict
 
 from lockflight.admission.writers import Guard
+from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.policy.plans.images import parse_image
 
 _KEY_BYTES = 32
@@ -143,6 +144,9 @@ class Settings(BaseSettings):
 
     guard: str = "{}"
     """The values ``guard`` of the chart as JSON, from which the expected admission policies are derived."""
+
+    identities: Identities = NO_IDENTITIES
+    """The values ``identities`` of the chart as JSON: how the gates and the admission policies tell persons apart."""
 
     secrets_key_file: Path | None = None
     """File with at least 32 random bytes, the key for digests of Secret contents in plans. None: no such digests are

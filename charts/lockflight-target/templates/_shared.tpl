@@ -51,6 +51,35 @@ rules:
 {{- toJson $known }}
 {{- end }}
 
+{{/* The placeholders for the values identities, each with JSON that is also valid CEL: see admission/persons.py. */}}
+{{- define "lockflight.identities" -}}
+{{- $values := .Values.identities | default dict }}
+{{- if gt (len (toJson $values)) 60000 }}{{ fail "identities is larger than 60000 bytes: replace aliases by patterns" }}{{ end }}
+{{- $patterns := list }}
+{{- range $values.patterns }}{{ $patterns = append $patterns (append (splitList "*" .match) .person) }}{{ end }}
+{{- $aliases := dict }}
+{{- $owners := dict }}
+{{- range $values.aliases }}
+{{- $person := lower .person }}
+{{- range prepend .names .person }}
+{{- $key := lower . | replace "@" "-" }}
+{{- if ne (get $owners $key | default $person) $person }}
+{{- fail (printf "identities.aliases gives %s to both %s and %s: keep one" . (get $owners $key) $person) }}
+{{- end }}
+{{- $_ := set $owners $key $person }}
+{{- end }}
+{{- range .names }}{{ $_ := set $aliases (lower . | replace "@" "-") $person }}{{ end }}
+{{- end }}
+{{- $federated := list }}
+{{- range $values.federatedRoles }}
+{{- $federated = append $federated (printf "arn:*:sts::%s:assumed-role/%s/*" (index (splitList ":" .) 4) (base .)) }}
+{{- end }}
+{{- $lists := dict "PATTERNS" $patterns "ALIASES" $aliases "FEDERATED" $federated "PROGRAMS" ($values.programs | default list) "SHARED" ($values.shared | default list) }}
+{{- $placeholders := dict }}
+{{- range $key, $value := $lists }}{{ $_ := set $placeholders (print "LOCKFLIGHT_IDENTITIES_" $key) (toJson $value | lower) }}{{ end }}
+{{- toJson $placeholders }}
+{{- end }}
+
 {{/* The tiers with this enforcement: dict root, how. */}}
 {{- define "lockflight.tiers" -}}
 {{- $tiers := list }}

@@ -61,6 +61,10 @@ spec:
         - {name: LOCKFLIGHT_PLAN_RETRY_SECONDS, value: {{ .Values.settings.planRetrySeconds | quote }}}
         - {name: LOCKFLIGHT_LOG_LEVEL, value: {{ .Values.settings.logLevel | quote }}}
         - {name: LOCKFLIGHT_GUARD, value: {{ .Values.guard | toJson | quote }}}
+        {{- /* Also refuses invalid values where the chart installs no policies. */}}
+        {{- $_ := include "lockflight.identities" . }}
+        {{- /* Kubernetes reads $$ as $, and $(NAME) as a variable. */}}
+        - {name: LOCKFLIGHT_IDENTITIES, value: {{ .Values.identities | default dict | toJson | replace "$" "$$" | quote }}}
         {{- if .Values.registryCredentials.secretName }}
         - {name: HELM_REGISTRY_CONFIG, value: /etc/lockflight/registry/config.json}
         {{- end }}

@@ -64,6 +64,108 @@ spec:
         || request.userInfo.?username.orValue('') == 'system:serviceaccount:kube-system:generic-garbage-collector'
           && size(oldObject.metadata.?ownerReferences.orValue([])) > 0
       )
+  - name: namePatterns
+    expression: |
+      []
+  - name: aliases
+    expression: |
+      {}
+  - name: federatedSessions
+    expression: |
+      []
+  - name: programNames
+    expression: |
+      []
+  - name: sharedNames
+    expression: |
+      []
+  - name: barred
+    expression: |-
+      ([]).map(n, string(n)).join('\n').findAll('[^\\n]+', 100).filter(n, size(n) <= 256)
+  - name: persons
+    expression: |-
+      ([string(variables.user), string(object.spec.to), string('')] + variables.barred).map(name,
+        [name.lowerAscii().trim()].map(folded,
+          [folded.find('<[^<>]*>$')].map(author,
+            [author == '' ? folded : author.substring(1, size(author) - 1).trim()].map(address,
+              [[address].map(n, n.matches('_[^@]*#ext#@') ? [n.find('_')].map(cut, n.substring(0, n.lastIndexOf(cut)) + '@' + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('#ext#@') ? [n.find('#ext#@.*')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('^(arn:aws|principal://)') ? [n.find('^.*/')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('[:#]') ? [n.find('^.*[:#]')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('^[0-9]+(\\+.*noreply\\.github|-.*noreply\\.gitlab)\\.com$') ? [n.find('^[0-9]+[-+]')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('@users\\.noreply\\.git(hub|lab)\\.com$') ? [n.find('@.*')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('.\\+[^@]*@') ? [n.find('\\+[^@]*@')].map(cut, n.substring(0, n.lastIndexOf(cut)) + '@' + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n)[0]].map(account,
+                {
+                  'name': name, 'folded': folded, 'address': address, 'account': account, 'display': (author == '' ? '' : folded.substring(0, size(folded) - size(author)).trim().replace('"', '')), 'id': (
+                    (
+                        address.matches('^(system|lockflight|eks|aws|amazon|spiffe|serviceaccount):')
+                        || address.matches('[:#]system:serviceaccount:')
+                        || address.matches('(^|[:#])(repo:[^:/]+/[^:]+:|project_path:|service-account-)')
+                        || address.matches('\\.gserviceaccount\\.com$|/workloadidentitypools/')
+                        || address.matches(':assumed-role/[^/]+/i-[0-9a-f]{8,17}$')
+                        || address.matches('^(aks|hcp)service$')
+                        || address.matches('\\[bot\\]|^(noreply|actions?|github-actions)@github\\.com$')
+                      )
+                      ? ''
+                    : [
+                      (
+                        variables.namePatterns.map(p,
+                          [address, account].filter(n,
+                            n.startsWith(p[0]) && n.endsWith(p[1]) && size(n) > size(p[0]) + size(p[1])
+                          ).map(n, n.substring(size(p[0]), size(n) - size(p[1]))).filter(m, !m.matches('[:#/]') && !(m.contains('@') && p[2].contains('@'))).map(m, p[2].replace('*', m))
+                        ).filter(ids, size(ids) > 0)
+                        + [[account]]
+                      )[0][0]
+                    ].map(patterned, ([address, account, patterned].map(n, n.replace('@', '-')).filter(key, key in variables.aliases).map(key, string(variables.aliases[key])) + [patterned])[0])[0]
+                  )
+                }
+              )[0]
+            )[0]
+          )[0]
+        )[0]
+      )
+  - name: programs
+    expression: |-
+      [variables.persons[0], variables.persons[1], variables.persons[2]].map(p,
+        (
+          p.address.matches('^(system|lockflight|eks|aws|amazon|spiffe|serviceaccount):')
+          || p.address.matches('[:#]system:serviceaccount:')
+          || p.address.matches('(^|[:#])(repo:[^:/]+/[^:]+:|project_path:|service-account-)')
+          || p.address.matches('\\.gserviceaccount\\.com$|/workloadidentitypools/')
+          || p.address.matches(':assumed-role/[^/]+/i-[0-9a-f]{8,17}$')
+          || p.address.matches('^(aks|hcp)service$')
+          || p.address.matches('\\[bot\\]|^(noreply|actions?|github-actions)@github\\.com$')
+        )
+        || variables.programNames.map(glob, '^\\Q' + glob.replace('*', '\\E(?s:.*)\\Q') + '\\E$').exists(pattern,
+          p.address.matches(pattern) || p.account.matches(pattern)
+        )
+      )
+  - name: refusals
+    expression: |-
+      [0, 1, 2].map(i,
+        [variables.persons[i]].map(p,
+          variables.programs[i] ? p.name + ' is a program: a person must do this'
+          : p.address.matches('(^|[:/])eksgettokenauth$')
+            ? p.name
+              + ' cannot be attributed to a person, because everybody who uses --role-arn has the session name EKSGetTokenAuth: use an AWS profile of Identity Center, or of a role that the chart value identities.federatedRoles lists, without --role-arn'
+          : p.address.matches('^(kube:admin|kubeadmin|kubernetes-(super-)?admin|cluster-?admin|masterclient|clusteruser|minikube-user|docker-for-desktop)$')
+            ? p.name
+              + ' cannot be attributed to a person, because several people can use this name: sign in with your personal account'
+          : p.address.matches('^arn:aws[^:]*:(iam::[0-9]*:(root$|role/)|sts::[0-9]*:federated-user/)')
+            ? p.name
+              + ' cannot be attributed to a person, because several people can use this name: sign in with your personal account'
+          : p.address.matches('(^|[:#])$')
+            ? p.name
+              + ' cannot be attributed to a person, because several people can use this name: sign in with your personal account'
+          : variables.sharedNames.map(glob, '^\\Q' + glob.replace('*', '\\E(?s:.*)\\Q') + '\\E$').exists(pattern,
+              p.address.matches(pattern) || p.account.matches(pattern)
+            )
+            ? p.name
+              + ' cannot be attributed to a person, because several people can use this name: sign in with your personal account'
+          : p.address.matches('^arn:aws[^:]*:sts::[0-9]*:assumed-role/')
+              && !p.address.matches('^arn:aws[^:]*:sts::[0-9]*:assumed-role/awsreservedsso_[^/]+/')
+              && !variables.federatedSessions.map(glob,
+                '^\\Q' + glob.replace('*', '\\E(?s:.*)\\Q') + '\\E$'
+              ).exists(pattern, p.address.matches(pattern))
+            ? p.name
+              + ' cannot be attributed to a person, because whoever assumes this role chooses the session name: sign in through Identity Center or, if an identity provider sets the session name, ask the platform team to add the role to the chart value identities.federatedRoles'
+          : ''
+        )[0]
+      )
   validations:
   - expression: '!variables.creating || object.spec.from == variables.user'
     messageExpression: |-
@@ -76,6 +178,32 @@ spec:
       'service accounts cannot delegate roles: a person must create the delegation'
     message: refused by lockflight-delegations
     reason: Forbidden
+  - expression: |-
+      !variables.creating || variables.user.startsWith('system:') || variables.refusals[0] == ''
+    messageExpression: |-
+      'only a person can delegate, and ' + variables.refusals[0]
+    message: refused by lockflight-delegations
+    reason: Forbidden
+  - expression: |-
+      !variables.creating || variables.refusals[1] == ''
+    messageExpression: |-
+      'only a person can be a deputy, and ' + variables.refusals[1]
+    message: refused by lockflight-delegations
+    reason: Invalid
+  - expression: |-
+      !variables.creating
+      || !(
+        variables.persons[0].folded == variables.persons[1].folded
+        || variables.persons[0].id != ''
+          && variables.persons[0].id in [variables.persons[1].id, variables.persons[1].id.split('@')[0], variables.persons[1].id.replace('@', '-'), variables.persons[1].display]
+        || variables.persons[1].id != ''
+          && variables.persons[1].id in [variables.persons[0].id, variables.persons[0].id.split('@')[0], variables.persons[0].id.replace('@', '-'), variables.persons[0].display]
+      )
+    messageExpression: |-
+      'the deputy ' + object.spec.to
+      + ' may be yourself: choose a colleague. If these are two persons, the platform team can say so in the chart value identities.aliases'
+    message: refused by lockflight-delegations
+    reason: Invalid
   - expression: |-
       size(variables.roles) <= 0
       || authorizer.group('lockflight.dev').resource('approvalroles').namespace(variables.stack).name(variables.roles[0]).check('approve').allowed()

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:e8158a7ad203c6d4ff1680b0cc86559cd3ac4f1e4896f28331b2aaa8326bf428 '
+      'sha256:8e9eba9aa4120e5dc1c16957297ab74b7ba916fa9be8725c673be5b63138ccd9 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

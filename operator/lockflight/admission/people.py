@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any
 
+from lockflight.admission import persons
 from lockflight.admission.accounts import USER
 from lockflight.admission.manifest import OPERATOR, Check, Match, literal, mutating, validating
 from lockflight.admission.writers import ROOT_TOKEN
@@ -97,6 +98,8 @@ class PeopleList:
     """The rule that replacing a failure needs a reason."""
     digest_is_final: bool = False
     """Whether that digest never changes once it is set, regardless of the observed generation."""
+    involved: str = ""
+    """Names besides creator, requester and editors whose persons cannot add such an entry: a list in CEL."""
 
 
 # In both lists, a failure stands if it is the last of the account's entries that are failures or have a reason.
@@ -120,6 +123,12 @@ _RESULT_NEEDS_REASON = Check(
     "'this was reported as Failed before, and replacing that needs a reason, which approvers will see: add "
     '--comment WHY to lockflight attest, or "comment":"WHY" to the entry\'',
 )
+_SUBMITTERS = "variables.submissions.map(s, s.?by.orValue(''))"
+_AUTHORS = "variables.was.?covers.orValue([]).map(c, c.?authors.orValue([]).map(a, string(a.name)).join('\\n'))"
+"""The authors of the releases that a change covers: one text per environment, with one name per line."""
+_IMPLEMENTERS = (
+    "[oldObject.?spec.?implementer.orValue('')] + variables.was.?findings.orValue([]).map(f, f.?changedBy.orValue(''))"
+)
 
 LISTS = (
     PeopleList(
@@ -134,7 +143,8 @@ LISTS = (
         demands_plan="planDigestDemanded",
         deputies=True,
         independent=True,
-        excluded="variables.submissions.exists(s, s.?by.orValue('') == variables.user)",
+        excluded=f"variables.user in {_SUBMITTERS}",
+        involved=f"{_SUBMITTERS} + {_AUTHORS}",
         excluded_text="submitted",
         needs_submission=True,
     ),
@@ -165,9 +175,8 @@ LISTS = (
         approves="true",
         decision="",
         sample='"outcome":"Successful","summary":"SUMMARY"',
-        excluded="oldObject.?spec.?implementer.orValue('') == variables.user || variables.submissions.exists(s, "
-        "s.?by.orValue('') == variables.user) || variables.was.?findings.orValue([]).exists(f, "
-        "f.?changedBy.orValue('') == variables.user)",
+        excluded=f"variables.user in {_SUBMITTERS} + {_IMPLEMENTERS}",
+        involved=f"{_SUBMITTERS} + {_IMPLEMENTERS} + {_AUTHORS}",
         excluded_text="submitted, implemented",
     ),
     PeopleList(
@@ -208,6 +217,7 @@ LISTS = (
         phase_advice="sign-offs are possible in phase AwaitingSignOff, after deployment and verification",
         # An abort that comes too late creates a generation but does not withdraw sign-offs.
         required_standing="true",
+        involved="variables.was.?covers.?authors.orValue([]).map(a, a.name)",
     ),
     PeopleList(
         plural="promotions",
@@ -262,6 +272,7 @@ LISTS = (
         beyond_limit="has(variables.entry.reason) && variables.word != 'Failed' && size(variables.own) > 0 && "
         "variables.own[size(variables.own) - 1].result == 'Failed'",
         replaces_failure=_EVIDENCE_NEEDS_REASON,
+        involved="oldObject.?spec.?source.?authors.orValue([])",
     ),
 )
 
@@ -306,11 +317,19 @@ def _variables(row: PeopleList) -> dict[str, str]:
         "annotations": "oldObject.metadata.?annotations.orValue({})",
         "creator": f"variables.annotations[?{literal(CREATOR_ANNOTATION)}].orValue('')",
         "editors": f"variables.annotations[?{literal(EDITORS_ANNOTATION)}].orValue('').split('\\n')",
-        "robot": (
+        "serviceAccount": (
             "variables.user.startsWith('system:serviceaccount:') || "
             "variables.groups.exists(g, g == 'system:serviceaccounts')"
         ),
         "principal": "string(variables.entry.?onBehalfOf.orValue(''))",
+        "requester": "oldObject.?spec.?requestedBy.orValue('')",
+        **persons.variables(
+            other="variables.principal",
+            creator="variables.creator",
+            barred="[string(variables.creator), string(variables.requester)] + variables.editors"
+            + (f" + {row.involved}" if row.involved else ""),
+        ),
+        "robot": f"variables.serviceAccount || {persons.USER_IS_PROGRAM}",
         "verb": (
             f"variables.principal == '' ? '{row.verb}' : variables.robot ? 'relay' : 'deputize'"
             if row.deputies
@@ -322,7 +341,6 @@ def _variables(row: PeopleList) -> dict[str, str]:
         # person decided earlier, and the plan may have changed since.
         "filled": f"!({named_plan})" if named_plan else "true",
         "byFunction": (f"namespaceObject.metadata.?labels[?{literal(INDEPENDENCE_LABEL)}].orValue('') == 'Function'"),
-        "requester": "oldObject.?spec.?requestedBy.orValue('')",
         "standing": f"variables.old.filter(e, {row.required_standing})",
         "speaker": "(variables.principal == '' ? variables.user : variables.principal).lowerAscii()",
         "own": (
@@ -394,6 +412,16 @@ def _shape(row: PeopleList) -> Iterator[Check]:
     )
 
 
+def _same_person(name: str, barred_as: str, consequence: str, exempt: str = "") -> Check:
+    """Four eyes between persons. ``name``, ``barred_as``, and ``exempt`` are CEL."""
+    return Check(
+        f"!variables.approves{exempt} || size({barred_as}) == 0",
+        f"'four eyes: ' + {name} + ' may be the same person as ' + {barred_as}[0] + ', who made or requested this, "
+        f"so {consequence}: ask somebody else. {persons.SEPARATE}'",
+        "Forbidden",
+    )
+
+
 def _deputy(row: PeopleList) -> Iterator[Check]:
     """Rules for entries on behalf of another person. Whether that person delegated the role is checked when entries are
     counted."""
@@ -401,6 +429,12 @@ def _deputy(row: PeopleList) -> Iterator[Check]:
         "!variables.judged || variables.principal == '' || variables.principal != variables.user && "
         "!variables.principal.startsWith('system:') && !variables.principal.startsWith('lockflight:')",
         "'onBehalfOf must be another person: remove it to decide in your own name'",
+    )
+    yield Check(
+        f"!variables.judged || variables.principal == '' || {persons.OTHER_REFUSAL} == '' && "
+        f"!{persons.may_be(persons.USER, persons.OTHER)}",
+        f"'onBehalfOf must be another person, but ' + ({persons.OTHER_REFUSAL} != '' ? {persons.OTHER_REFUSAL} : "
+        "variables.principal + ' may be yourself: remove it to decide in your own name')",
     )
     yield Check(
         "!variables.judged || variables.principal == '' || variables.stack == "
@@ -415,6 +449,12 @@ def _deputy(row: PeopleList) -> Iterator[Check]:
         "'four eyes: ' + variables.principal + ' created, requested or edited this object, so nobody can "
         f"{row.action_text} on their behalf'",
         "Forbidden",
+    )
+    yield _same_person(
+        "variables.principal",
+        "variables.otherIsBarredAs",
+        f"nobody can {row.action_text} on their behalf",
+        " || variables.principal == ''",
     )
 
 
@@ -431,14 +471,22 @@ def _person(row: PeopleList) -> Iterator[Check]:
     resource = "' + variables.resource + '" if row.waiver else row.resource
     if not row.service_accounts:
         yield Check(
-            "!variables.judged || !variables.robot" + (" || variables.principal != ''" if row.deputies else ""),
+            "!variables.judged || !variables.serviceAccount"
+            + (" || variables.principal != ''" if row.deputies else ""),
             f"'service accounts cannot {row.action_text}: a person must do this'",
             "Forbidden",
         )
     if row.waiver:
         yield Check(
-            "!variables.judged || !variables.waives || !variables.robot",
+            "!variables.judged || !variables.waives || !variables.serviceAccount",
             "'service accounts cannot waive evidence: a person must do this'",
+            "Forbidden",
+        )
+    if row.waiver or not row.service_accounts:
+        exempt = " || !variables.waives" if row.waiver else " || variables.verb == 'relay'" if row.deputies else ""
+        yield Check(
+            f"!variables.judged{exempt} || variables.serviceAccount || {persons.USER_REFUSAL} == ''",
+            f"'only a person can {action_text}, and ' + {persons.USER_REFUSAL}",
             "Forbidden",
         )
     yield Check(
@@ -468,6 +516,15 @@ def _person(row: PeopleList) -> Iterator[Check]:
             "'this object was created by automation, so a person must submit it first: lockflight -n ' + "
             "variables.stack + ' change submit ' + variables.name",
         )
+        # Changes that got an approval before this rule existed stay open to the other approvers.
+        yield Check(
+            "!variables.approves || variables.creator == '' || variables.creator.startsWith('system:serviceaccount:') "
+            f"|| !{persons.CREATOR_NEEDS_SUBMITTER} || "
+            "variables.submissions.exists(s, s.?generation.orValue(0) == variables.generation) || "
+            "variables.standing.exists(e, e.?decision.orValue('') == 'Approved')",
+            "'the creator ' + variables.creator + ' is not known to be one person, so a person must submit this change "
+            "first: lockflight -n ' + variables.stack + ' change submit ' + variables.name",
+        )
     if row.approves != "false":
         excluded = f" && !({row.excluded})" if row.excluded else ""
         excluded_people = ", ".join(filter(None, ("created", "requested", row.excluded_text)))
@@ -478,6 +535,7 @@ def _person(row: PeopleList) -> Iterator[Check]:
             f"{action_text}{object_text}: ask somebody else'",
             "Forbidden",
         )
+        yield _same_person("variables.user", "variables.userIsBarredAs", f"you cannot {action_text}{object_text}")
     if row.deputies:
         yield from _deputy(row)
     if row.never_by_developers:
@@ -508,9 +566,11 @@ def _person(row: PeopleList) -> Iterator[Check]:
         "is reserved for rejections and withdrawals: create ' + variables.name + ' again under another name, or have "
         "your identity provider send only the groups that the cluster uses'",
     )
+    # The digest of a rule also changes without an edit: with its upstream environments and the values identities.
+    same_plan = " && e.?planDigest.orValue('') == variables.plan" if row.never_by_developers else ""
     yield Check(
         f"!variables.judged || variables.heard || size(variables.new.filter(e, e.?by.orValue('') == variables.user && "
-        f"e.?generation.orValue(0) == variables.generation)) <= {limit}"
+        f"e.?generation.orValue(0) == variables.generation{same_plan})) <= {limit}"
         + (f" || {row.beyond_limit}" if row.beyond_limit else ""),
         f"'you have reached the limit of ' + string({limit}) + ' entries for this generation'",
     )

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from lockflight.admission import authors
+from lockflight.admission import authors, persons
 from lockflight.admission.accounts import CLEANS_UP
 from lockflight.admission.guard import annotation_lines, malformed
 from lockflight.admission.manifest import OPERATOR, Check, Match, has_permission, literal, mutating, validating
@@ -408,6 +408,7 @@ _DELEGATION_VARIABLES = {
     "creator": f"variables.known[?{literal(CREATOR_ANNOTATION)}].orValue('')",
     "roles": "variables.creating ? object.spec.roles : []",
     "collector": f"request.operation == 'DELETE' && {CLEANS_UP}",
+    **persons.variables(other="object.spec.to"),
 }
 
 
@@ -428,6 +429,19 @@ def _delegation_checks() -> Iterator[Check]:
         "!variables.creating || !variables.user.startsWith('system:')",
         "'service accounts cannot delegate roles: a person must create the delegation'",
         "Forbidden",
+    )
+    yield Check(
+        f"!variables.creating || variables.user.startsWith('system:') || {persons.USER_REFUSAL} == ''",
+        f"'only a person can delegate, and ' + {persons.USER_REFUSAL}",
+        "Forbidden",
+    )
+    yield Check(
+        f"!variables.creating || {persons.OTHER_REFUSAL} == ''",
+        f"'only a person can be a deputy, and ' + {persons.OTHER_REFUSAL}",
+    )
+    yield Check(
+        f"!variables.creating || !{persons.may_be(persons.USER, persons.OTHER)}",
+        f"'the deputy ' + object.spec.to + ' may be yourself: choose a colleague. {persons.SEPARATE}'",
     )
     for index in range(_ROLES):
         role = f"variables.roles[{index}]"

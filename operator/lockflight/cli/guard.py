@@ -257,19 +257,25 @@ def _counts(app: App) -> None:
 def write_policies(folder: Path, values: IO[bytes] | None, root: str) -> None:
     """Write the admission policies to FOLDER, for an API server that loads them from files.
 
-    Give it the values with which the operator is installed: the policies depend on guard and serviceAccount. See
-    docs/install.md for how the API server loads the files.
+    Give it the values with which the operator is installed: the policies depend on guard, identities, and
+    serviceAccount. See docs/install.md for how the API server loads the files.
     """
 
     from lockflight.admission.shipped import HEADER, static_files
     from lockflight.admission.writers import Guard
+    from lockflight.api.identities import Identities
     from lockflight.cli.releasespec import values_from
 
     settings = values_from(values.read(), f"--values {values.name}") if values else {}
     account = (settings.get("serviceAccount") or {}).get("name") or "lockflight"
     try:
+        identities = Identities.model_validate(settings.get("identities") or {})
+    except ValidationError as error:
+        msg = f"the value identities is invalid: {error}"
+        raise click.ClickException(msg) from error
+    try:
         guard = Guard.model_validate(settings.get("guard") or {})
-        files = dict(static_files(guard, root, f"system:serviceaccount:{root}:{account}"))
+        files = dict(static_files(guard, root, f"system:serviceaccount:{root}:{account}", identities))
     except (ValidationError, KeyError, ValueError) as problem:
         msg = f"the value guard is invalid: {problem}"
         raise click.ClickException(msg) from problem

@@ -10,6 +10,7 @@ from .attacks_guard import NAMESPACES as GUARDED_NAMESPACES
 from .attacks_guard import PARTS
 from .attacks_guard import POLICIES as GUARD_POLICIES
 from .attacks_identity import POLICIES as IDENTITY_POLICIES
+from .attacks_persons import POLICIES as PERSON_POLICIES
 from .world import API, JSON_PATCH, MERGE_PATCH, OWNER, ObjectWithEntries, World, append, digest, entry, mails_to
 
 Act = Callable[[World, str], object]
@@ -826,7 +827,7 @@ _POLICIES = {
 }
 ATTACKS = tuple(
     Attack(name, who, act, policy, says, PARTS.get(name, ""))
-    for policy, rules in _POLICIES.items()
+    for policy, rules in (*_POLICIES.items(), *PERSON_POLICIES.items())
     for says, tries in rules.items()
     for name, who, act in tries
 )

@@ -1840,13 +1840,14 @@ spec:
             && self.status.phase in [''Implement'', ''Review'', ''Closed'']'
         - fieldPath: .status.approvals
           message: 'this change has ended, so it cannot be decided: create another
-            one, or use lockflight change reopen'
+            one, or use lockflight -n STACK change reopen CHANGE'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.phase) || !(oldSelf.status.phase
             in [''Closed'', ''Rejected'', ''Canceled'']) || size(self.status.approvals)
             == size(oldSelf.status.approvals)'
         - fieldPath: .spec.cancel
           message: 'a change that was carried out cannot be canceled: review it with
-            lockflight change review'
+            lockflight -n STACK change review CHANGE --role ROLE --outcome OUTCOME
+            --summary SUMMARY'
           rule: '!has(self.spec.cancel) || has(oldSelf.spec.cancel) || !has(oldSelf.status)
             || !has(oldSelf.status.phase) || oldSelf.status.phase != ''Review'''
         - fieldPath: .spec.type

@@ -72,21 +72,137 @@ spec:
   - name: editors
     expression: |-
       variables.annotations[?'lockflight.dev/editors'].orValue('').split('\n')
-  - name: robot
+  - name: serviceAccount
     expression: |-
       variables.user.startsWith('system:serviceaccount:')
       || variables.groups.exists(g, g == 'system:serviceaccounts')
   - name: principal
     expression: |-
       string(variables.entry.?onBehalfOf.orValue(''))
+  - name: requester
+    expression: |-
+      oldObject.?spec.?requestedBy.orValue('')
+  - name: namePatterns
+    expression: |
+      LOCKFLIGHT_IDENTITIES_PATTERNS
+  - name: aliases
+    expression: |
+      LOCKFLIGHT_IDENTITIES_ALIASES
+  - name: federatedSessions
+    expression: |
+      LOCKFLIGHT_IDENTITIES_FEDERATED
+  - name: programNames
+    expression: |
+      LOCKFLIGHT_IDENTITIES_PROGRAMS
+  - name: sharedNames
+    expression: |
+      LOCKFLIGHT_IDENTITIES_SHARED
+  - name: barred
+    expression: |-
+      (
+        [string(variables.creator), string(variables.requester)] + variables.editors
+      ).map(n, string(n)).join('\n').findAll('[^\\n]+', 100).filter(n, size(n) <= 256)
+  - name: persons
+    expression: |-
+      ([string(variables.user), string(variables.principal), string(variables.creator)] + variables.barred).map(name,
+        [name.lowerAscii().trim()].map(folded,
+          [folded.find('<[^<>]*>$')].map(author,
+            [author == '' ? folded : author.substring(1, size(author) - 1).trim()].map(address,
+              [[address].map(n, n.matches('_[^@]*#ext#@') ? [n.find('_')].map(cut, n.substring(0, n.lastIndexOf(cut)) + '@' + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('#ext#@') ? [n.find('#ext#@.*')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('^(arn:aws|principal://)') ? [n.find('^.*/')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('[:#]') ? [n.find('^.*[:#]')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('^[0-9]+(\\+.*noreply\\.github|-.*noreply\\.gitlab)\\.com$') ? [n.find('^[0-9]+[-+]')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('@users\\.noreply\\.git(hub|lab)\\.com$') ? [n.find('@.*')].map(cut, n.substring(0, n.lastIndexOf(cut)) + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n).map(n, n.matches('.\\+[^@]*@') ? [n.find('\\+[^@]*@')].map(cut, n.substring(0, n.lastIndexOf(cut)) + '@' + n.substring(n.lastIndexOf(cut) + size(cut)))[0] : n)[0]].map(account,
+                {
+                  'name': name, 'folded': folded, 'address': address, 'account': account, 'display': (author == '' ? '' : folded.substring(0, size(folded) - size(author)).trim().replace('"', '')), 'id': (
+                    (
+                        address.matches('^(system|lockflight|eks|aws|amazon|spiffe|serviceaccount):')
+                        || address.matches('[:#]system:serviceaccount:')
+                        || address.matches('(^|[:#])(repo:[^:/]+/[^:]+:|project_path:|service-account-)')
+                        || address.matches('\\.gserviceaccount\\.com$|/workloadidentitypools/')
+                        || address.matches(':assumed-role/[^/]+/i-[0-9a-f]{8,17}$')
+                        || address.matches('^(aks|hcp)service$')
+                        || address.matches('\\[bot\\]|^(noreply|actions?|github-actions)@github\\.com$')
+                      )
+                      ? ''
+                    : [
+                      (
+                        variables.namePatterns.map(p,
+                          [address, account].filter(n,
+                            n.startsWith(p[0]) && n.endsWith(p[1]) && size(n) > size(p[0]) + size(p[1])
+                          ).map(n, n.substring(size(p[0]), size(n) - size(p[1]))).filter(m, !m.matches('[:#/]') && !(m.contains('@') && p[2].contains('@'))).map(m, p[2].replace('*', m))
+                        ).filter(ids, size(ids) > 0)
+                        + [[account]]
+                      )[0][0]
+                    ].map(patterned, ([address, account, patterned].map(n, n.replace('@', '-')).filter(key, key in variables.aliases).map(key, string(variables.aliases[key])) + [patterned])[0])[0]
+                  )
+                }
+              )[0]
+            )[0]
+          )[0]
+        )[0]
+      )
+  - name: programs
+    expression: |-
+      [variables.persons[0], variables.persons[1], variables.persons[2]].map(p,
+        (
+          p.address.matches('^(system|lockflight|eks|aws|amazon|spiffe|serviceaccount):')
+          || p.address.matches('[:#]system:serviceaccount:')
+          || p.address.matches('(^|[:#])(repo:[^:/]+/[^:]+:|project_path:|service-account-)')
+          || p.address.matches('\\.gserviceaccount\\.com$|/workloadidentitypools/')
+          || p.address.matches(':assumed-role/[^/]+/i-[0-9a-f]{8,17}$')
+          || p.address.matches('^(aks|hcp)service$')
+          || p.address.matches('\\[bot\\]|^(noreply|actions?|github-actions)@github\\.com$')
+        )
+        || variables.programNames.map(glob, '^\\Q' + glob.replace('*', '\\E(?s:.*)\\Q') + '\\E$').exists(pattern,
+          p.address.matches(pattern) || p.account.matches(pattern)
+        )
+      )
+  - name: refusals
+    expression: |-
+      [0, 1, 2].map(i,
+        [variables.persons[i]].map(p,
+          variables.programs[i] ? p.name + ' is a program: a person must do this'
+          : p.address.matches('(^|[:/])eksgettokenauth$')
+            ? p.name
+              + ' cannot be attributed to a person, because everybody who uses --role-arn has the session name EKSGetTokenAuth: use an AWS profile of Identity Center, or of a role that the chart value identities.federatedRoles lists, without --role-arn'
+          : p.address.matches('^(kube:admin|kubeadmin|kubernetes-(super-)?admin|cluster-?admin|masterclient|clusteruser|minikube-user|docker-for-desktop)$')
+            ? p.name
+              + ' cannot be attributed to a person, because several people can use this name: sign in with your personal account'
+          : p.address.matches('^arn:aws[^:]*:(iam::[0-9]*:(root$|role/)|sts::[0-9]*:federated-user/)')
+            ? p.name
+              + ' cannot be attributed to a person, because several people can use this name: sign in with your personal account'
+          : p.address.matches('(^|[:#])$')
+            ? p.name
+              + ' cannot be attributed to a person, because several people can use this name: sign in with your personal account'
+          : variables.sharedNames.map(glob, '^\\Q' + glob.replace('*', '\\E(?s:.*)\\Q') + '\\E$').exists(pattern,
+              p.address.matches(pattern) || p.account.matches(pattern)
+            )
+            ? p.name
+              + ' cannot be attributed to a person, because several people can use this name: sign in with your personal account'
+          : p.address.matches('^arn:aws[^:]*:sts::[0-9]*:assumed-role/')
+              && !p.address.matches('^arn:aws[^:]*:sts::[0-9]*:assumed-role/awsreservedsso_[^/]+/')
+              && !variables.federatedSessions.map(glob,
+                '^\\Q' + glob.replace('*', '\\E(?s:.*)\\Q') + '\\E$'
+              ).exists(pattern, p.address.matches(pattern))
+            ? p.name
+              + ' cannot be attributed to a person, because whoever assumes this role chooses the session name: sign in through Identity Center or, if an identity provider sets the session name, ask the platform team to add the role to the chart value identities.federatedRoles'
+          : ''
+        )[0]
+      )
+  - name: userIsBarredAs
+    expression: |-
+      variables.persons.filter(p,
+        (
+          variables.persons[0].folded == p.folded
+          || variables.persons[0].id != ''
+            && variables.persons[0].id in [p.id, p.id.split('@')[0], p.id.replace('@', '-'), p.display]
+          || p.id != ''
+            && p.id in [variables.persons[0].id, variables.persons[0].id.split('@')[0], variables.persons[0].id.replace('@', '-'), variables.persons[0].display]
+        )
+        && p.name in variables.barred
+      ).map(p, p.name)
   - name: verb
     expression: |-
       'approve'
   - name: filled
     expression: 'true'
-  - name: requester
-    expression: |-
-      oldObject.?spec.?requestedBy.orValue('')
   - name: standing
     expression: variables.old.filter(e, e.?generation.orValue(0) == variables.generation)
   - name: speaker
@@ -145,9 +261,15 @@ spec:
       'only one entry per request is allowed: ' + variables.how
     message: refused by lockflight-people-environments-approvals
     reason: Invalid
-  - expression: '!variables.judged || !variables.robot'
+  - expression: '!variables.judged || !variables.serviceAccount'
     messageExpression: |-
       'service accounts cannot approve: a person must do this'
+    message: refused by lockflight-people-environments-approvals
+    reason: Forbidden
+  - expression: |-
+      !variables.judged || variables.serviceAccount || variables.refusals[0] == ''
+    messageExpression: |-
+      'only a person can approve, and ' + variables.refusals[0]
     message: refused by lockflight-people-environments-approvals
     reason: Forbidden
   - expression: |-
@@ -191,6 +313,12 @@ spec:
       + ' created, requested or edited this object and cannot approve: ask somebody else'
     message: refused by lockflight-people-environments-approvals
     reason: Forbidden
+  - expression: '!variables.approves || size(variables.userIsBarredAs) == 0'
+    messageExpression: |-
+      'four eyes: ' + variables.user + ' may be the same person as ' + variables.userIsBarredAs[0]
+      + ', who made or requested this, so you cannot approve: ask somebody else. If these are two persons, the platform team can say so in the chart value identities.aliases'
+    message: refused by lockflight-people-environments-approvals
+    reason: Forbidden
   - expression: |-
       !variables.approves
       || !(
@@ -228,7 +356,9 @@ spec:
       || variables.heard
       || size(
         variables.new.filter(e,
-          e.?by.orValue('') == variables.user && e.?generation.orValue(0) == variables.generation
+          e.?by.orValue('') == variables.user
+          && e.?generation.orValue(0) == variables.generation
+          && e.?planDigest.orValue('') == variables.plan
         )
       ) <= 4
     messageExpression: |-
