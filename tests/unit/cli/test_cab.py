@@ -46,7 +46,7 @@ def test_the_agenda_lists_undecided_changes() -> None:
 
 def test_the_agenda_says_how_to_continue_in_this_stack() -> None:
     found = run(api(change("chg-1")), "cab", "agenda", "-n", STACK)
-    assert f"to approve: lockflight -n {STACK} cab approve --role ROLE" in found.stderr
+    assert f"lockflight -n {STACK} cab approve --meeting 2026-11-24 --role ROLE" in found.stderr
 
 
 def test_the_agenda_as_data_has_plan_digests() -> None:

@@ -25,7 +25,7 @@ def _status(message: str, reason: str = "", name: str = "") -> bytes:
             403,
             _status('jo cannot list releases in the namespace "default"', "Forbidden"),
             1,
-            "name the stack: lockflight -n STACK",
+            "name the stack with -n STACK",
         ),
         (
             403,

@@ -1,20 +1,18 @@
 """Every command in documentation, messages, and charts exists with the options that are used."""
 
 import ast
-import inspect
 import re
 import shlex
-import textwrap
 from collections.abc import Iterator
 from itertools import takewhile
 from pathlib import Path
-from types import FunctionType
 
 import click
 import pytest
 
 from lockflight.cli.main import ENTRIES, cli
 from tests.documents import ROOT, pages
+from tests.printed import works_in_a_stack
 
 _FENCE = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 _LINE = re.compile(r"^ *((?:kubectl )?lockflight [^\n]*(?:\\\n[^\n]*)*)$", re.MULTILINE)
@@ -109,24 +107,6 @@ def named_command(words: list[str]) -> click.Command | None:
     return command
 
 
-def works_in_a_stack(command: click.Command) -> bool:
-    """Whether the command, or a function of the command line that it calls, reads the namespace that ``-n`` sets."""
-    pending, known = [inspect.unwrap(command.callback)] if command.callback else [], set[FunctionType]()
-    while pending:
-        function = pending.pop()
-        known.add(function)
-        code = [*ast.walk(ast.parse(textwrap.dedent(inspect.getsource(function))))]
-        if "app.namespace" in [ast.unparse(node) for node in code if isinstance(node, ast.Attribute)]:
-            return True
-        used = [function.__globals__.get(node.id) for node in code if isinstance(node, ast.Name)]
-        pending += [
-            each
-            for each in used
-            if isinstance(each, FunctionType) and each not in known and each.__module__.startswith("lockflight.cli.")
-        ]
-    return False
-
-
 def parse(words: list[str], command: click.Command = cli) -> None:
     """Raises click's UsageError where there is no such command, option or argument."""
     context: click.Context | None = None
@@ -162,20 +142,6 @@ def test_every_command_on_a_page_exists(page: str, line: str) -> None:
 @pytest.mark.parametrize(("file", "command"), mentions(), ids=lambda value: value[:60])
 def test_a_command_in_a_sentence_is_written_as_it_is_typed(file: str, command: str) -> None:
     assert problem_of(command) is None, f"{file}: lockflight {command}"
-
-
-MESSAGES = [
-    (file, command)
-    for file, command in mentions()
-    if file.startswith(("operator/lockflight/policy/", "operator/lockflight/workflow/"))
-]
-
-
-@pytest.mark.parametrize(("file", "command"), MESSAGES, ids=lambda value: value[:60])
-def test_a_command_in_a_message_of_the_operator_names_its_stack(file: str, command: str) -> None:
-    """Whoever reads the message may have a kubeconfig that points to another namespace."""
-    found = None if command.startswith("-n ") else named_command(command.split())
-    assert found is None or not works_in_a_stack(found), f"{file}: write lockflight -n STACK {command}"
 
 
 @pytest.mark.parametrize(

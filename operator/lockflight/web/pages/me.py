@@ -39,7 +39,7 @@ async def show(visit: Visit) -> web.Response:
         zone=str(visit.zone),
         zones=sorted(name for name in available_timezones() if "/" in name or name == "UTC"),
         mails=own_mails,
-        command="lockflight whoami",
+        command=f"lockflight -n {stack or root} whoami",
         decide_command=mails.command(visit, own_mails) if own_mails and not own_mails.impossible else "",
     )
 

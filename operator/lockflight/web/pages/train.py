@@ -1,6 +1,7 @@
 """A release train: what goes live with it, what is at risk, and who has to act, as ``lockflight train`` shows it."""
 
 import asyncio
+import shlex
 from collections.abc import Iterable
 from datetime import datetime
 
@@ -52,7 +53,7 @@ async def show(visit: Visit) -> web.Response:
         views=views,
         problems=problems,
         rows=rows,
-        command=f"lockflight -n {stack} train" + (f" {day}" if day else ""),
+        command=f"lockflight -n {stack} train" + (f" {shlex.quote(day)}" if day else "") if views else "",
     )
 
 

@@ -1,0 +1,100 @@
+"""A person who types what Lockflight has printed, with a kubeconfig whose current namespace is another one."""
+
+import asyncio
+import json
+from collections.abc import Mapping
+from datetime import timedelta
+
+from lockflight.api.common import CREATOR_ANNOTATION
+from lockflight.api.kinds import BY_NAME
+from lockflight.cli.client import Identity
+from lockflight.workflow.live.compare import compare_targets
+from tests.printed import PLACEHOLDER, problem_of
+from tests.unit.cli.fakes import Clock, FakeApi, run
+from tests.workflow.world import FakeWorld
+
+TYPED = {
+    "ROLE": "cab", "OUTCOME": "Successful", "SUMMARY": "it went well", "WHY": "it is mended", "TITLE": "New limits",
+    "RISK": "small, tested", "IMPACT": "none", "RESULT": "Passed", "APPLICATION": "payments", "VERSION": "9.0.0",
+    "CHART": "oci://registry.example/app:1.0.0", "TYPE": "unit-tests", "RANGE": ">=1", "STACK": "payments",
+}  # fmt: skip
+"""What the person types for a placeholder, unless the situation says otherwise."""
+
+
+class _Api(FakeApi):
+    """Reads and writes the objects of a world, and stamps them as the API server does."""
+
+    namespace = "elsewhere"
+
+    def __init__(self, world: FakeWorld, person: str) -> None:
+        self.world, self.person = world, person
+        super().__init__()
+        self.refresh()
+
+    def refresh(self) -> None:
+        stored = self.world.cluster.all_raw()
+        self.objects = {(o["kind"], o["metadata"]["namespace"], o["metadata"]["name"]): o for o in stored}
+
+    def put(self, manifest) -> None:
+        manifest["metadata"].setdefault("annotations", {}).setdefault(CREATOR_ANNOTATION, self.person)
+        self.world.cluster.put(manifest)
+        self.refresh()
+
+    def append(self, kind, namespace, name, field, entry):
+        self.objects[kind.name, namespace, name]["status"].setdefault(field, [])
+        return super().append(kind, namespace, name, field, entry)
+
+    def whoami(self) -> Identity:
+        return Identity(self.person, ("system:authenticated",))
+
+
+class _Clock(Clock):
+    """While a command waits, the operator works."""
+
+    def __init__(self, api: _Api) -> None:
+        self._api, self._loop = api, asyncio.get_running_loop()
+
+    def now(self):
+        return self._api.world.clock.now()
+
+    def sleep(self, seconds: float) -> None:
+        asyncio.run_coroutine_threadsafe(work(self._api.world, seconds), self._loop).result()
+        self._api.refresh()
+
+
+async def work(world: FakeWorld, seconds: float = 1) -> None:
+    """Let the operator work, including the comparisons that it has asked for out of turn."""
+    world.clock.advance(timedelta(seconds=seconds))
+    await world.settle()
+    if world.process.deps.comparisons.take_requests():
+        await compare_targets(world.process.deps)
+        await world.settle()
+
+
+async def type_in(world: FakeWorld, words: list[str], person: str, typed: Mapping[str, str] = TYPED) -> str:
+    """Fill in the placeholders of a printed command, run it, and answer its question with yes. Returns its output."""
+    assert problem_of(words) is None, f"{' '.join(words)}: {problem_of(words)}"
+    filled = [PLACEHOLDER.sub(lambda found: {**TYPED, **typed}[found[0]], word) for word in words]
+    api = _Api(world, person)
+    if filled[0] == "kubectl":
+        return _objects_named_by(api, filled)
+    result = await asyncio.to_thread(run, api, *filled[1:], clock=_Clock(api), stdin="y\n", terminal=True)
+    assert result.exit_code == 0, f"{' '.join(filled)}: {result.output}"
+    assert result.stdout.strip(), f"{' '.join(filled)}: {result.output}"
+    return result.stdout
+
+
+def _objects_named_by(api: _Api, words: list[str]) -> str:
+    """What a kubectl command would show or edit. tests/e2e/test_printed_commands.py runs the real program."""
+    namespace = words[words.index("-n") + 1] if "-n" in words else None
+    _, short, *rest = (word for word in words[1:] if word not in ("-n", "-A", namespace))
+    kind = next(kind for kind in BY_NAME.values() if short in (kind.short, f"{kind.plural}.lockflight.dev"))
+    found = [api.get(kind, str(namespace), rest[0])] if rest else api.list(kind, namespace)
+    assert found, f"{' '.join(words)} finds nothing"
+    if "--type=merge" in words:
+        api.merge(kind, str(namespace), rest[0], json.loads(words[-1]))
+    if "--type=json" in words:
+        (patch,) = json.loads(words[-1])
+        entry = {**patch["value"], "by": api.person, "generation": found[0]["metadata"]["generation"]}
+        api.append(kind, str(namespace), rest[0], patch["path"].split("/")[2], entry)
+    return json.dumps(found)
