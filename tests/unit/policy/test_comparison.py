@@ -105,6 +105,15 @@ def test_defaults_of_the_api_server_are_no_difference() -> None:
     assert _compare(lambda _: None) == []
 
 
+def test_the_token_in_a_pod_of_the_chart_is_no_difference_but_another_volume_is() -> None:
+    wanted = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "test"}, "spec": _spec(RENDERED)}
+    live, ref = {**wanted, "spec": _pod()["spec"]}, Ref("v1", "Pod", "test")
+    assert compare_with_manifests([wanted], {ref: live}, []) == ()
+    live["spec"]["volumes"].append({"name": "keys", "secret": {"secretName": "keys"}})
+    found = compare_with_manifests([wanted], {ref: live}, [])
+    assert [difference.readable for difference in found] == ["Pod test: spec.volumes[keys] was added"]
+
+
 def test_defaults_of_hooks_volumes_and_bindings_are_no_difference() -> None:
     wanted, live = copy.deepcopy(RENDERED), _live()
     _app(wanted)["lifecycle"] = {"preStop": {"httpGet": {"port": 80}}}

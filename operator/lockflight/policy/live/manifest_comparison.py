@@ -143,7 +143,7 @@ def pod_differences(desired: Mapping[str, Any], live: Mapping[str, Any], path: P
 
 def all_differences(desired: Mapping[str, Any], live: Mapping[str, Any]) -> Iterator[Pair]:
     """Runtime differences, all other fields of the manifest that differ, and fields added by others."""
-    desired = _as_stored(desired)
+    desired, live = _as_stored(desired), _without_token(desired, live)
     yield from runtime_differences(desired, live)
     for path, spec in pod_specs(desired):
         live_pod = dict(pod_specs(live)).get(path, {})
@@ -381,6 +381,7 @@ def possible_drift(
 
     Some may only be different notations of one value: ``confirmed_drift`` rules those out.
     """
+    live = _without_token(desired, live)
     return _relevant_differences(desired, live, ignored, all_differences(desired, live))
 
 
@@ -388,6 +389,7 @@ def confirmed_drift(
     desired: Mapping[str, Any], reapplied: Mapping[str, Any], live: Mapping[str, Any], ignored: IgnoredFields
 ) -> tuple[Difference, ...]:
     """Differences between the live object and the result ``reapplied`` of a dry-run apply of ``desired``."""
+    reapplied, live = _without_token(desired, reapplied), _without_token(desired, live)
     return _relevant_differences(
         desired, live, ignored, (*_added_fields(desired, live), *live_changes(reapplied, live))
     )
@@ -457,6 +459,7 @@ def compare_with_manifests(
         if live_object is None:
             result += [] if is_temporary(desired) else [missing_object(desired, target)]
             continue
+        live_object = _without_token(desired, live_object)
         pairs = _without_sidecars(runtime_differences(desired, live_object), injected)
         found = _not_accepted(desired, live_object, ((pair, is_ignored(pair, ignored)) for pair in pairs))
         result += (replace(difference, ref=ref) for difference in found)
@@ -539,6 +542,13 @@ def _path_in_template(path: Path, template: Manifest, spec: Manifest) -> Path:
     kind, name = str(path[0]), _at(spec, path[:2]).get("name")
     names = [container.get("name") for container in template.get(kind) or ()]
     return (kind, names.index(name), *path[2:]) if name in names else path
+
+
+def _without_token(desired: Manifest, live: Manifest) -> Manifest:
+    """A chart's own Pod, such as a test, without the token that the API server mounts. Other objects as they are."""
+    if desired.get("kind") != "Pod" or any(map(_is_token, (desired.get("spec") or {}).get("volumes") or ())):
+        return live
+    return {**live, "spec": _as_in_template(desired, live.get("spec") or {})}
 
 
 def _as_in_template(owner: Manifest, spec: Mapping[str, Any]) -> Mapping[str, Any]:
