@@ -311,6 +311,18 @@ async def test_the_commands_of_a_closed_gate_have_their_effect(situation: Situat
             world, promotion, gate = await closed_gate(situation)
 
 
+async def test_drift_that_the_gate_found_is_compared_once_the_target_is_free(fake: FakeWorld, monkeypatch) -> None:
+    deps, reserved = fake.process.deps, []
+    await drifted_a_moment_ago(fake)
+    monkeypatch.setattr(
+        deps.comparisons,
+        "request",
+        lambda target: reserved.append(deps.executions.is_reserved(target.name, "payments")),
+    )
+    await fake.settle()
+    assert set(reserved) == {False}
+
+
 def next_step(gate: str, reason: str) -> str:
     promotion = Promotion.model_validate(fakes.promotion("2.4.0", "production"))
     return advice.next_step(GateStatus(name=gate, outcome=Outcome.WAITING, reason=reason), promotion)

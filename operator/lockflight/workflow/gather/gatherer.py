@@ -424,10 +424,6 @@ async def _compare_with_live(
     if not isinstance(drift, Drift) or drift.digest:
         # The next drift check then updates the status of the environment.
         deps.drift.invalidate(environment.target_key(application))
-    row, namespace = environment.drift_of(application), snapshot.namespace
-    if isinstance(drift, Drift) and drift.digest and namespace is not None and drift.digest != (row and row.digest):
-        # The gate is about to name commands that read the drift from that status.
-        deps.comparisons.request(namespace)
     return drift
 
 

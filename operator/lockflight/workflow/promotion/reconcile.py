@@ -150,7 +150,20 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
         async with slot, _sole_writer(deps, promotion, snapshot):
             # It was kept again if the promotion showed that it is queued.
             deps.last_seen.take_snapshot(promotion.metadata.uid)
-            return await _decide_from_fresh_reads(deps, promotion, may_start=True)
+            retry_at = await _decide_from_fresh_reads(deps, promotion, may_start=True)
+    # Only now, because a target is not compared while it is reserved.
+    _have_new_drift_recorded(deps, snapshot)
+    return retry_at
+
+
+def _have_new_drift_recorded(deps: Deps, snapshot: Snapshot) -> None:
+    """Compare the target at once if fresh reads closed gate Drift: its commands read the environment's status."""
+    written = deps.store.promotion(snapshot.promotion.metadata.uid)
+    found = written is not None and any(
+        gate.reason in (reasons.DRIFT_DETECTED, reasons.DRIFT_CHANGED) for gate in written.status.gates
+    )
+    if found and snapshot.namespace is not None:
+        deps.comparisons.request(snapshot.namespace)
 
 
 async def _show_queued(deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...]) -> None:
