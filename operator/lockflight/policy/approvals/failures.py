@@ -123,9 +123,9 @@ def replaced_results(promotion: Promotion) -> Iterator[ReplacedFailure]:
     passed = [(row.name, None, row.failed_before) for row in status.verification if row.state == "Passed"]
     for verification, step, earlier in (*passed, *((None, r.name, None) for r in status.steps if r.state == "Done")):
         results = [entry for entry in status.attestations if (entry.verification, entry.step) == (verification, step)]
-        failures = [(earlier, 0)] if earlier else []
-        reported = [(entry, index) for index, entry in enumerate(results) if entry.result == "Failed"]
-        for failure, index in (*failures, *reported):
+        failures: list[tuple[EarlierFailure | Attestation, int]] = [(earlier, 0)] if earlier else []
+        failures += [(entry, index) for index, entry in enumerate(results) if entry.result == "Failed"]
+        for failure, index in failures:
             passes = [entry for entry in results[index:] if entry.result == "Passed"]
             if replacement := next(filter(has_reason, passes), passes[-1] if passes else None):
                 yield ReplacedFailure(
