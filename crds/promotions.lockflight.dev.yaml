@@ -545,6 +545,10 @@ spec:
                 items:
                   description: The result of one gate.
                   properties:
+                    change:
+                      description: The change whose approvals the gate waits for.
+                      maxLength: 253
+                      type: string
                     freezes:
                       description: Freezes that close the gate, as namespace/name.
                       items:
@@ -577,6 +581,15 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    roles:
+                      description: The roles whose approvals of that change are missing.
+                      items:
+                        maxLength: 40
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                      maxItems: 64
+                      type: array
                   required:
                   - name
                   - outcome
@@ -624,6 +637,28 @@ spec:
               inUse:
                 description: True while the promotion runs. It cannot be deleted then.
                 type: boolean
+              missingSignOffs:
+                description: The roles that are asked now, with the number of sign-offs that each still lacks.
+                items:
+                  description: How many different people with a role are required.
+                  properties:
+                    count:
+                      description: Number of different people. Default 1.
+                      format: int64
+                      maximum: 10
+                      minimum: 1
+                      type: integer
+                    role:
+                      description: The role, as named in RBAC (approvalroles).
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - role
+                  type: object
+                maxItems: 64
+                type: array
               observedGeneration:
                 default: 0
                 description: Generation of the spec that this status describes.
@@ -852,6 +887,48 @@ spec:
                   - role
                   type: object
                 maxItems: 16
+                type: array
+              uncountedSignOffs:
+                description: Sign-offs that do not count, and why.
+                items:
+                  description: A person's latest approval or sign-off in a role, if it does not count.
+                  properties:
+                    index:
+                      description: Index of the entry in its list, starting at 0.
+                      format: int64
+                      type: integer
+                    message:
+                      description: Who decided, and why it does not count.
+                      maxLength: 512
+                      type: string
+                    reason:
+                      description: Machine-readable reason.
+                      enum:
+                      - OtherPlan
+                      - Edited
+                      - RiskRose
+                      - Restored
+                      - Expired
+                      - NoRight
+                      - NoDelegation
+                      - Barred
+                      - NotAPerson
+                      - SamePerson
+                      - Invalid
+                      type: string
+                    role:
+                      description: The role in which it was given.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - index
+                  - role
+                  - reason
+                  - message
+                  type: object
+                maxItems: 64
                 type: array
               verification:
                 description: The result of one verification.

@@ -5,6 +5,11 @@ from typing import Annotated, Literal
 
 from pydantic import ConfigDict, Field
 
+from lockflight.api.ballots import (
+    MAX_ROLES,
+    RoleCounts,
+    UncountedDecisions,
+)
 from lockflight.api.common import (
     API_VERSION,
     LABEL,
@@ -136,6 +141,10 @@ class GateStatus(Schema):
     retry_at: Time | None = Field(None, description="When the result may change without any action.")
     freezes: Annotated[tuple[Annotated[str, Field(max_length=512)], ...], Field(max_length=64)] = Field(
         (), description="Freezes that close the gate, as namespace/name."
+    )
+    change: ObjectName | None = Field(None, description="The change whose approvals the gate waits for.")
+    roles: Annotated[tuple[Label, ...], Field(max_length=MAX_ROLES)] | None = Field(
+        None, description="The roles whose approvals of that change are missing."
     )
 
 
@@ -383,6 +392,10 @@ class PromotionStatus(Schema):
     attestations: Annotated[tuple[Attestation, ...], Field(max_length=32, json_schema_extra={"default": []})] = ()
     verification: Annotated[tuple[VerificationStatus, ...], Field(max_length=16)] = ()
     sign_offs: Annotated[tuple[SignOff, ...], Field(max_length=32, json_schema_extra={"default": []})] = ()
+    missing_sign_offs: RoleCounts | None = Field(
+        None, description="The roles that are asked now, with the number of sign-offs that each still lacks."
+    )
+    uncounted_sign_offs: UncountedDecisions | None = Field(None, description="Sign-offs that do not count, and why.")
     waits_for: Annotated[str, Field(max_length=512)] | None = Field(
         None, description="What the promotion is waiting for, as shown by kubectl get."
     )

@@ -198,6 +198,8 @@ def _change(app: App, name: str, decision: Decision, zone: Callable[[], ZoneInfo
 
     def show() -> None:
         views.show_change_diff(views.read_change_diff(app, change), zone())
+        for statement in (status.missing_statements or ()) if decision == "Approved" else ():
+            output.note(f"{name} is not complete, and an edit voids your approval: {statement.message}")
         click.echo()
 
     return Subject(CHANGE_REQUEST, name, generation, status.plan_digest, show)

@@ -25,10 +25,9 @@ from lockflight.cli.release import ensure_release, source
 from lockflight.cli.releasespec import Origin, build, components
 from lockflight.cli.rollback import ran_before, runs_there
 from lockflight.policy.changes.automatic import draft_rollback_plan, promotion_name
+from lockflight.policy.changes.lifecycle import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.environments.settings import DEFAULT_SEVERITIES
-
-_ROLE = re.compile(r'"role":"([^"]+)"')
 
 
 @click.group(cls=Group)
@@ -276,13 +275,14 @@ def _needs_input(change: ChangeRequest) -> bool:
 
 def _tell(app: App, change: ChangeRequest, target: Environment) -> None:
     name, status = change.metadata.name, change.status
-    roles = _ROLE.findall(status.how_to_approve or "")
+    roles = [need.role for need in roles_asked(status)]
     control = target.spec.change_control
     if control is not None and control.emergency is not None:
         roles = [need.role for need in control.emergency.approvals]
     if status.waits_for:
         output.line(f"waiting for: {status.waits_for}")
-    for role in roles or ["ROLE"]:
+    # An edit would void the approval, so what is missing comes first.
+    for role in () if status.missing_statements else roles or ["ROLE"]:
         output.line(f"approve: lockflight -n {app.namespace} approve {name} --role {role}")
     if status.how_to_approve:
         output.line(f"or with kubectl: {status.how_to_approve}")

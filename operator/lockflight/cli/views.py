@@ -127,7 +127,7 @@ def why(app: App, promotion: str, root: str, *, everything: bool) -> None:
     for text in promotion_view.summary(current):
         output.line(text, 2)
     if current.status.phase is Phase.AWAITING_SIGN_OFF:
-        role = promotion_view.missing_role(" ".join(promotion_view.summary(current)))
+        role = promotion_view.role_to_sign_off(current)
         output.line(f"next: {app.command(f'sign-off {promotion} --role {role}')}", 2)
     rows = promotion_view.progress(current)
     if current.status.execution is not None:

@@ -387,6 +387,8 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
         plan_digest=ballot.plan_digest,
         observed=first_seen(standard.status.approvals, standard.status.observed, now),
         approvals_summary=count.summary or None,
+        missing_approvals=count.missing_counts(),
+        uncounted_approvals=count.uncounted,
         how_to_approve=how_to_approve(standard, needs[0].role, ballot.plan_digest)
         if needs and not count.complete
         else None,

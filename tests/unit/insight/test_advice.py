@@ -1,5 +1,7 @@
 """There is advice for every closed gate."""
 
+from typing import Any
+
 import pytest
 
 from lockflight.api import reasons
@@ -11,8 +13,8 @@ from tests.unit.cli.fakes import promotion
 FOUND = Promotion.model_validate(promotion("2.4.0", "production"))
 
 
-def _step(gate: str, reason: str, message: str = "") -> str:
-    return next_step(GateStatus(name=gate, outcome=Outcome.WAITING, reason=reason, message=message), FOUND)
+def _step(gate: str, reason: str, message: str = "", **fields: Any) -> str:
+    return next_step(GateStatus(name=gate, outcome=Outcome.WAITING, reason=reason, message=message, **fields), FOUND)
 
 
 @pytest.mark.parametrize("gate", reasons.GATES)
@@ -38,13 +40,13 @@ def test_a_command_in_the_message_of_a_gate_is_not_repeated() -> None:
 
 
 def test_the_step_for_a_missing_approval_names_the_change_and_the_role() -> None:
-    message = "change chg-7 has 0/1 cab, needs 1 more of role cab"
-    assert _step(reasons.CHANGE_CONTROL, reasons.APPROVALS_MISSING, message).endswith(" approve chg-7 --role cab")
+    step = _step(reasons.CHANGE_CONTROL, reasons.APPROVALS_MISSING, change="chg-7", roles=("cab",))
+    assert step.endswith(" approve chg-7 --role cab")
 
 
 def test_the_step_leaves_the_choice_between_several_roles() -> None:
-    message = "change chg-7 has 0/1 cab, 0/1 security, needs 1 more of role cab, 1 more of role security"
-    assert _step(reasons.CHANGE_CONTROL, reasons.APPROVALS_MISSING, message).endswith(" approve chg-7 --role ROLE")
+    step = _step(reasons.CHANGE_CONTROL, reasons.APPROVALS_MISSING, change="chg-7", roles=("cab", "security"))
+    assert step.endswith(" approve chg-7 --role ROLE")
 
 
 def test_a_gate_that_depends_on_another_one_leaves_the_advice_to_it() -> None:

@@ -70,7 +70,9 @@ def agenda(changes: Iterable[ChangeRequest], rules: Iterable[Rule], day: date, z
 
 def can_be_decided(change: ChangeRequest) -> bool:
     """Whether the change can be decided now. If not, its ``waitsFor`` says why."""
-    return change.status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD) or owes_ratification(change)
+    status = change.status
+    is_complete = status.plan_digest is not None and not status.missing_statements
+    return (is_complete and status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD)) or owes_ratification(change)
 
 
 def is_to_decide(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:

@@ -436,7 +436,10 @@ def approvals(change_diff: ChangeDiff) -> Iterator[str]:
         on_behalf_text = f" for {approval.on_behalf_of}" if approval.on_behalf_of else ""
         comment = f": {approval.comment}" if approval.comment else ""
         yield f"{approval.role}: {approval.decision} by {approval.by or '?'}{on_behalf_text}{comment}"
-    # Whether an approval counts is only shown by the gate, because it depends on current roles and delegations.
+    if change.status.required_approvals or change.status.uncounted_approvals:
+        yield from (f"does not count: {each.message}" for each in change.status.uncounted_approvals or ())
+        return
+    # An earlier version wrote the status. Without current roles and delegations, only some reasons are known.
     ballot = change_approvals(change, (), (), release=change_diff.release, plan_digest=change.status.plan_digest)
     own = [entry for entry in ballot.entries if entry.on_behalf_of is None]
     rights = AssumedRights(persons=change_diff.persons)

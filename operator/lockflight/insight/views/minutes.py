@@ -1,10 +1,8 @@
 """The minutes of a meeting of the change advisory board (CAB): attendance, decisions, conditions, deferred items."""
 
-import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from typing import Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.change_records import Review
@@ -15,9 +13,8 @@ from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import Document, document, section, table
 from lockflight.insight.population import decider
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
-from lockflight.policy.changes.lifecycle import CONDITION
+from lockflight.policy.changes.lifecycle import CONDITION, roles_required
 
-_NEEDS: Final = re.compile(r"\d+/(\d+) ([^\s,;]+)")
 """The needs in a summary such as 1/2 cab."""
 
 
@@ -100,8 +97,7 @@ def _waited(change: ChangeRequest, day: date, zone: ZoneInfo) -> bool:
 def _was_approved(change: ChangeRequest) -> bool:
     """Whether enough people approved it at some time. The summary no longer counts approvals that have expired."""
     given = {(entry.role, decider(entry.dump())) for entry in change.status.approvals if entry.decision == "Approved"}
-    needs = _NEEDS.findall(change.status.approvals_summary or "")
-    return all(sum(role == needed for role, _ in given) >= int(count) for count, needed in needs)
+    return all(sum(role == need.role for role, _ in given) >= need.count for need in roles_required(change.status))
 
 
 def _on(instant: datetime, zone: ZoneInfo) -> date:

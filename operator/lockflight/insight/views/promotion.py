@@ -118,9 +118,17 @@ _BY_GATE = {
 
 
 _OTHER_GATE: Final = "see gate "
-# As in the messages of lockflight.policy.approvals.required and of the gate ChangeControl.
+_NEEDS_EDIT: Final = (
+    reasons.ASSESSMENT_MISSING,
+    reasons.SECURITY_IMPACT_MISSING,
+    reasons.NO_ROLLBACK_PLAN,
+    reasons.IRREVERSIBLE,
+    reasons.FIRST_DEPLOYMENT,
+    reasons.NOT_FIRST_DEPLOYMENT,
+    reasons.NO_ROLLBACK_TARGET,
+)
+"""Reasons of gates that only an edit of the change opens. An edit voids its approvals."""
 _MISSING_ROLE: Final = re.compile(r"\bmore of role ([a-z0-9-]+)")
-_UNAPPROVED: Final = re.compile(r"change (\S+) has ")
 
 
 def next_step(gate: GateStatus, promotion: Promotion) -> str:
@@ -132,12 +140,16 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
         return ""
     freeze_namespace, _, freeze = (*gate.freezes, "NAMESPACE/NAME")[0].partition("/")
     step = _BY_REASON.get(gate.reason) or _BY_GATE.get(gate.name, "")
-    unapproved = _UNAPPROVED.match(gate.message)
-    step = step.replace("--role ROLE", f"--role {missing_role(gate.message)}")
+    incomplete = [other.name for other in promotion.status.gates if other.reason in _NEEDS_EDIT]
+    if gate.reason == reasons.APPROVALS_MISSING and incomplete:
+        return (
+            f"not yet: an edit voids approvals, so the requester first does what gate {' and '.join(incomplete)} says"
+        )
+    step = step.replace("--role ROLE", f"--role {_only(gate.roles) if gate.roles else missing_role(gate.message)}")
     stack, application = promotion.metadata.namespace, promotion.status.application or "APPLICATION"
     release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
     # A bulk change is in the operator's namespace, and is named with it.
-    change_namespace, _, change = (change_of(promotion) or (unapproved[1] if unapproved else "CHANGE")).rpartition("/")
+    change_namespace, _, change = (change_of(promotion) or gate.change or "CHANGE").rpartition("/")
     return step.format(
         stack=stack,
         application=application,
@@ -153,9 +165,18 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
     )
 
 
+def role_to_sign_off(promotion: Promotion) -> str:
+    """The role whose sign-off is missing, for a command; ``ROLE`` if there are several."""
+    missing = promotion.status.missing_sign_offs
+    return missing_role(" ".join(summary(promotion))) if missing is None else _only([need.role for need in missing])
+
+
 def missing_role(message: str) -> str:
-    """The role whose decision is missing, for a command; ``ROLE`` if there are several, or none is named."""
-    roles = _MISSING_ROLE.findall(message)
+    """The missing role in a message of a version that stored no roles; ``ROLE`` if there are several, or none."""
+    return _only(_MISSING_ROLE.findall(message))
+
+
+def _only(roles: Sequence[str]) -> str:
     return roles[0] if len(roles) == 1 else "ROLE"
 
 

@@ -22,8 +22,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import combinations
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
+from lockflight.api.ballots import (
+    MAX_MESSAGE,
+    UncountedDecision,
+    UncountedReason,
+)
 from lockflight.api.change_records import Review
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import Decision, RoleCount
@@ -36,6 +41,20 @@ from lockflight.policy.terms.rights import APPROVAL_ROLES, APPROVE, DEPUTIZE, RE
 
 Entry = Decision | Review | Attestation
 E = TypeVar("E", bound=Entry)
+
+
+@dataclass(frozen=True, slots=True)
+class Objection:
+    """Why an entry does not count. The text is phrased to follow the name of its author."""
+
+    reason: UncountedReason
+    text: str
+
+    def __str__(self) -> str:
+        return self.text
+
+
+_EXPIRED: Final = Objection(UncountedReason.EXPIRED, "approved too long ago")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,7 +107,7 @@ class Ballot(Generic[E]):
     barred: Mapping[str, str]
     """People who may not decide, each with the reason; built by the functions in ``required``."""
     authority: Authority
-    void: Mapping[int, str] = field(default_factory=dict)
+    void: Mapping[int, Objection | str] = field(default_factory=dict)
     """Entries that do not count for a reason specific to this list, by index."""
     first_seen: Mapping[int, datetime] = field(default_factory=dict)
     """When the operator first saw each entry, by index."""
@@ -118,7 +137,7 @@ class Ballot(Generic[E]):
         def at(when: datetime, length: int = len(self.entries)) -> Count:
             # Only approvals expire. What was withdrawn stays withdrawn.
             expired = {
-                n: "approved too long ago"
+                n: _EXPIRED
                 for n, end in enumerate(ends[:length])
                 if end is not None and end <= when and _approves(self.entries[n])
             }
@@ -130,7 +149,11 @@ class Ballot(Generic[E]):
             return replace(count, until=next((end for end in change_times if not at(end).complete), None))
         # If the approvals were never all valid at the same time, there were too few, and nothing expired.
         was_complete = self._tally(self.entries, objections, rights.persons).complete
-        return replace(count, expired=was_complete and any(at(start, n).complete for n, start in enumerate(starts, 1)))
+        return replace(
+            count,
+            expired=was_complete and any(at(start, n).complete for n, start in enumerate(starts, 1)),
+            next_expiry=min((end for end in ends if end is not None and end > now), default=None),
+        )
 
     def evaluate_entries(self, rights: Rights) -> tuple[tuple[E, ...], tuple[str, ...]]:
         """For lists where one person decides: the entries that count, oldest first, and why the others do not."""
@@ -138,7 +161,7 @@ class Ballot(Generic[E]):
         counted = tuple(entry for index, entry in enumerate(self.entries) if index not in objections)
         return counted, tuple(f"{_author(self.entries[index])} {reason}" for index, reason in objections.items())
 
-    def _tally(self, entries: Sequence[E], objections: Mapping[int, str], persons: Persons) -> Count:
+    def _tally(self, entries: Sequence[E], objections: Mapping[int, Objection], persons: Persons) -> Count:
         approvals = _standing_approvals(entries, objections, persons)
         objections = {**objections, **_counted_before(entries, [i for i in approvals if i not in objections], persons)}
         counted = [entries[index] for index in approvals if index not in objections]
@@ -148,49 +171,60 @@ class Ballot(Generic[E]):
         voter = _voters(counted, persons)
         distinct = {role: [voter[name] for name in sorted(people)] for role, people in by_role.items()}
         rejected = next((_author(e) for e in entries if _rejects(e) and self._bound(e)), "")
+        ignored = {
+            index: f"{_author(entries[index])} ({entries[index].role}) {objections[index]}"
+            for index in approvals
+            if index in objections
+        }
         return Count(
             needs=tuple(self.needs),
             by_role={role: tuple(sorted(people)) for role, people in by_role.items()},
             complete=bool(self.needs) and not rejected and has_quorum(distinct, self.needs),
             rejected_by=rejected,
-            ignored=tuple(
-                f"{_author(entries[index])} ({entries[index].role}) {objections[index]}"
-                for index in approvals
-                if index in objections
+            ignored=tuple(ignored.values()),
+            uncounted=tuple(
+                UncountedDecision(
+                    index=index, role=entries[index].role, reason=objections[index].reason, message=text[:MAX_MESSAGE]
+                )
+                for index, text in ignored.items()
             ),
         )
 
-    def _objections(self, rights: Rights) -> dict[int, str]:
+    def _objections(self, rights: Rights) -> dict[int, Objection]:
         """Why approvals do not count, apart from expiry, by index."""
         objections = (
             (i, self._objection(i, entry, rights)) for i, entry in enumerate(self.entries) if _approves(entry)
         )
-        return {index: reason for index, reason in objections if reason is not None}
+        return {index: objection for index, objection in objections if objection is not None}
 
-    def _objection(self, index: int, entry: E, rights: Rights) -> str | None:
+    def _objection(self, index: int, entry: E, rights: Rights) -> Objection | None:
+        if objection := self._entry_objection(index, entry, rights.persons):
+            return objection
         verb = self._verb(entry, rights.persons)
-        return (
-            self._entry_objection(index, entry, rights.persons)
-            or self.authority.objection(entry.by or "", entry.groups, entry.role, verb, rights)
-            or self._delegation_objection(index, entry, rights)
-        )
+        if lacking := self.authority.objection(entry.by or "", entry.groups, entry.role, verb, rights):
+            return Objection(UncountedReason.NO_RIGHT, lacking)
+        lacking = self._delegation_objection(index, entry, rights)
+        return Objection(UncountedReason.NO_DELEGATION, lacking) if lacking else None
 
-    def _entry_objection(self, index: int, entry: E, persons: Persons) -> str | None:
+    def _entry_objection(self, index: int, entry: E, persons: Persons) -> Objection | None:
         """Why an entry does not count, regardless of its author's rights."""
         author, person = entry.by or "", _decider(entry)
         if not author:
-            return "has no stamped identity"
+            return Objection(UncountedReason.INVALID, "has no stamped identity")
         if self.people_only and _is_program(person, persons):
-            return f"is not a human user: {person}"
+            return Objection(UncountedReason.NOT_A_PERSON, f"is not a human user: {person}")
         for user in (person, author):
             cause = persons.identify(user).cause
             if self.people_only and cause is not None and cause.kind is Kind.UNATTRIBUTED:
-                return f"{cause.text}: {cause.fix}"
+                return Objection(UncountedReason.NOT_A_PERSON, f"{cause.text}: {cause.fix}")
             if reason := why_barred(user, self.barred, persons):
-                return f"is {reason}"
+                return Objection(UncountedReason.BARRED, f"is {reason}")
         if not self._bound(entry):
-            return f"refers to {self._decided_on(entry)}"
-        return self.void.get(index)
+            edited = entry.generation not in (None, self.generation)
+            outdated = UncountedReason.EDITED if edited else UncountedReason.OTHER_PLAN
+            return Objection(outdated, f"refers to {self._decided_on(entry)}")
+        void = self.void.get(index)
+        return Objection(UncountedReason.INVALID, void) if isinstance(void, str) else void
 
     def _bound(self, entry: E) -> bool:
         if isinstance(entry, Review):
@@ -311,13 +345,14 @@ def _standing_approvals(entries: Sequence[Entry], objections: Collection[int], p
     ]
 
 
-def _counted_before(entries: Sequence[Entry], valid: Sequence[int], persons: Persons) -> dict[int, str]:
+def _counted_before(entries: Sequence[Entry], valid: Sequence[int], persons: Persons) -> dict[int, Objection]:
     """Objections to the valid approvals whose person may have approved in that role under another name."""
-    repeated: dict[int, str] = {}
+    repeated: dict[int, Objection] = {}
     for first, second in combinations(valid, 2):
         name, is_same_role = _decider(entries[first]), entries[first].role == entries[second].role
         if is_same_role and first not in repeated and persons.same(name, _decider(entries[second])):
-            repeated[second] = f"may be the same person as {name}, and one person counts once: ask somebody else"
+            text = f"may be the same person as {name}, and one person counts once: ask somebody else"
+            repeated[second] = Objection(UncountedReason.SAME_PERSON, text)
     return repeated
 
 

@@ -8,6 +8,9 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Final
 
+from lockflight.api.ballots import (
+    UncountedReason,
+)
 from lockflight.api.change_records import Review
 from lockflight.api.changerequest import Approval, ChangeRequest, Observed
 from lockflight.api.common import INDEPENDENCE_LABEL, RiskLevel, RoleCount, parse_duration
@@ -18,7 +21,7 @@ from lockflight.api.promotion import Action, Attestation, Phase, Promotion, Sign
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals import evidence
-from lockflight.policy.approvals.ballot import Authority, Ballot
+from lockflight.policy.approvals.ballot import Authority, Ballot, Objection
 from lockflight.policy.approvals.required import (
     RuleObject,
     authors_of,
@@ -37,6 +40,9 @@ from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Que
 DEFAULT_VALID_FOR: Final = "168h"
 """How long an approval counts if neither a schedule nor the environment sets it."""
 RISK_ROSE: Final = "approved at a lower risk level, and the running release has changed since"
+_RISK_UNKNOWN: Final = "approved while the risk could not be computed"
+_NO_PLANS: Final = canonical_digest({})
+"""What earlier versions recorded as the base of an approval that they first saw while the change had no plan."""
 _CLOCK_SKEW: Final = timedelta(minutes=10)
 """How far the operator's clock may be behind that of the API server."""
 
@@ -68,10 +74,16 @@ def change_approvals(
     stacks = (stack,) if stack else tuple(row.stack for row in change.spec.releases or ())
     relays = [frozenset(control.relays if control else ()) for control in controls]
     created = change.metadata.creation_timestamp
-    void = {o.index: RISK_ROSE for o in observations if _risk_rose_since(o, risk, base)}
+    void = {
+        o.index: Objection(UncountedReason.RISK_ROSE, _RISK_UNKNOWN if o.base == _NO_PLANS else RISK_ROSE)
+        for o in observations
+        if _risk_rose_since(o, risk, base)
+    }
     # A backup restores the status with the object, but the old approvals were for the deleted object.
     restored = {
-        o.index: "approved before this object was restored from a backup: approve again"
+        o.index: Objection(
+            UncountedReason.RESTORED, "approved before this object was restored from a backup: approve again"
+        )
         for o in observations
         if created is not None and o.at < created - _CLOCK_SKEW
     }

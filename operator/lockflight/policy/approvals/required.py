@@ -6,6 +6,10 @@ from datetime import datetime
 from email.utils import parseaddr
 from functools import lru_cache
 
+from lockflight.api.ballots import (
+    MAX_ROLES,
+    UncountedDecision,
+)
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Meta, RoleCount, Tier
 from lockflight.api.coverage import Coverage
@@ -33,6 +37,10 @@ class Count:
     """If complete, when approvals expire so that it no longer is."""
     expired: bool = False
     """There were enough approvals, but some have expired."""
+    uncounted: tuple[UncountedDecision, ...] = ()
+    """The same as ``ignored``, as data."""
+    next_expiry: datetime | None = None
+    """If not complete, when the next approval expires."""
 
     @property
     def people(self) -> tuple[str, ...]:
@@ -61,6 +69,12 @@ class Count:
         """The roles that still need approvals, with their progress, such as ``('cab', '1 of 2')``."""
         short = [n for n in self.needs if self._have(n) < n.count] or [n for n in self.needs if not self.complete]
         return tuple((n.role, f"{min(self._have(n), n.count)} of {n.count}") for n in short)
+
+    def missing_counts(self) -> tuple[RoleCount, ...]:
+        """How many approvals each role lacks. If only one person's second role is the problem, any role can help."""
+        roles = {role for role, _ in self.missing_roles()} if not self.rejected_by else set()
+        missing = (n.with_fields(count=max(n.count - self._have(n), 1)) for n in self.needs if n.role in roles)
+        return tuple(missing)[:MAX_ROLES]
 
     def _have(self, need: RoleCount) -> int:
         return len(self.by_role.get(need.role, ()))

@@ -6,6 +6,13 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.ballots import (
+    MAX_MESSAGE,
+    MAX_ROLES,
+    MissingStatement,
+    UncountedDecision,
+    UncountedReason,
+)
 from lockflight.api.change_records import first_seen
 from lockflight.api.changerequest import (
     Approval,
@@ -23,7 +30,7 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.ballot import Ballot
-from lockflight.policy.approvals.decisions import RISK_ROSE, change_approvals, how_to_approve
+from lockflight.policy.approvals.decisions import change_approvals, how_to_approve
 from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_and_utc
@@ -32,11 +39,10 @@ from lockflight.policy.changes.emergency import (
     check_emergency,
     emergency_terms_of,
     is_emergency,
-    missing_ratifying_roles,
     owes_ratification,
 )
 from lockflight.policy.changes.hotfix import hotfix_approvals
-from lockflight.policy.changes.lifecycle import change_state
+from lockflight.policy.changes.lifecycle import ChangeState, change_state, missing_statements, roles_required
 from lockflight.policy.changes.override import override_approvals
 from lockflight.policy.changes.risk import change_base, declared_risk, effective_risk, highest_risk
 from lockflight.policy.environments.effective import normal_change_approvals
@@ -92,6 +98,11 @@ def change_status(
         base=base,
     )
     count = ballot.count(rights, now)
+    production = any(
+        effective_environments[name].spec.tier is Tier.PRODUCTION
+        for name in change.spec.environments
+        if name in effective_environments
+    )
     verdict = change_state(
         change,
         count,
@@ -102,11 +113,7 @@ def change_status(
         pattern,
         check_emergency(change, effective_environments, now),
         persons=rights.persons,
-        production=any(
-            effective_environments[name].spec.tier is Tier.PRODUCTION
-            for name in change.spec.environments
-            if name in effective_environments
-        ),
+        production=production,
         zone_name=next((calendar.spec.time_zone for calendar in calendars), None),
     )
     generation = change.metadata.generation
@@ -120,13 +127,16 @@ def change_status(
             *_kstatus(verdict.phase, verdict.message, generation, now),
         ],
     )
-    is_planned = change.status.plan_digest is not None and verdict.phase is not ChangePhase.NEW
-    open_for_approval = is_planned and not verdict.phase.ended and bool(needs)
-    missing = needs if not verdict.approved else missing_ratifying_roles(change, ratified)
+    may_start = _may_start(change, verdict.phase, count, promotions)
+    missing, uncounted = _open_decisions(change, verdict, count, ratified, may_start=may_start)
+    is_open = not verdict.phase.ended and verdict.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
+    statements = missing_statements(change, rights.persons, production=production) if is_open else ()
     waits_for = f"{verdict.message}; {ratified.missing}" if ratified and owes_ratification(change) else verdict.message
-    summary = (
-        count.summary if _may_start(change, verdict.phase, count, promotions) else _when_used(change, ballot, rights)
-    )
+    summary = count.summary if may_start else _when_used(change, ballot, rights)
+    # Rules may change later. What was required when the change was used stays on record.
+    keeps_summary = not may_start and summary == change.status.approvals_summary
+    # With the plans of only some environments, the risk would be too low.
+    is_risk_known = {plan.environment for plan in change.status.plans} >= set(effective_environments)
     return Assessment(
         change.status.with_fields(
             observed_generation=generation,
@@ -134,17 +144,38 @@ def change_status(
             phase=verdict.phase,
             subject=change_subject(change),
             observed_reviews=first_seen(change.status.review, change.status.observed_reviews, now),
-            risk=risk if change.status.plans else None,
+            risk=risk if change.status.plans and is_risk_known else None,
             plan_digest_demanded=_plan_digest_is_required(change, effective_environments, risk.effective),
-            how_to_approve=how_to_approve(change, missing[0].role, change.status.plan_digest)
-            if open_for_approval and missing
-            else None,
+            how_to_approve=how_to_approve(change, missing[0].role, change.status.plan_digest) if missing else None,
+            required_approvals=roles_required(change.status) if keeps_summary else needs[:MAX_ROLES],
+            missing_approvals=missing,
+            uncounted_approvals=uncounted,
+            missing_statements=statements or None,
             approvals_summary=summary or None,
             waits_for=waits_for[:512] if not verdict.phase.ended else None,
             in_use=verdict.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW),
         ),
-        verdict.retry_at,
+        min(filter(None, (verdict.retry_at, count.next_expiry if missing else None)), default=None),
     )
+
+
+def _open_decisions(
+    change: ChangeRequest, state: ChangeState, count: Count, ratified: Ratification | None, *, may_start: bool
+) -> tuple[tuple[RoleCount, ...], tuple[UncountedDecision, ...]]:
+    """The roles to ask, and the approvals whose authors have to know that they do not count."""
+    if change.status.plan_digest is None:
+        # Whether an approval is for this plan will only be known with the plan.
+        return (), ()
+    if ratified is not None and owes_ratification(change):
+        # An approval of the emergency itself has counted, although it is no ratification.
+        own = {need.role for need in count.needs}
+        uncounted = (e for e in ratified.uncounted if e.reason is not UncountedReason.BARRED or e.role not in own)
+        return ratified.count.missing_counts(), tuple(uncounted)
+    if not may_start:
+        return (), count.uncounted if state.phase is ChangePhase.EXPIRED else ()
+    # Between two environments or attempts, the plan may have changed, or an approver may have left.
+    asks = state.awaits_approval or (state.phase is ChangePhase.IMPLEMENT and state.approved is None)
+    return count.missing_counts() if asks else (), count.uncounted
 
 
 def _may_start(change: ChangeRequest, phase: ChangePhase, count: Count, promotions: Sequence[Promotion]) -> bool:
@@ -187,12 +218,14 @@ def with_impossible_schedule(
     schedule = change.spec.schedule
     if schedule is None or status.phase not in (ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.SCHEDULED):
         return status
-    problems = []
+    problems, lasting = [], []
     closed = [row for row in status.freezes if row.closes_schedule]
     if closed:
         names = " and ".join(dict.fromkeys(row.freeze for row in closed))
         environments = ", ".join(dict.fromkeys(row.environment for row in closed))
         problems.append(f"its schedule lies inside freeze {names} for {environments}: move spec.schedule")
+        # A freeze without an end is usually lifted soon.
+        lasting += problems if all(freeze.end is not None for freeze in closed) else []
     for environment, calendar in environments_with_calendars:
         try:
             earliest = end_of_lead_time(calendar, change) if environment.spec.change_control else None
@@ -205,8 +238,14 @@ def with_impossible_schedule(
                 f"its schedule ends before the lead time of {environment.name} does, {local_and_utc(earliest, zone)}: "
                 "move spec.schedule"
             )
+            lasting.append(problems[-1])
     if not problems:
         return status
+    if lasting:
+        # Moving the schedule voids all approvals, so nobody is asked before that.
+        move = MissingStatement(field="spec.schedule", message="; ".join(lasting)[:MAX_MESSAGE])
+        statements = (*(status.missing_statements or ()), move)
+        status = status.with_fields(missing_statements=statements, missing_approvals=(), how_to_approve=None)
     return status.with_fields(waits_for="; ".join(filter(None, [*problems, status.waits_for]))[:512])
 
 
@@ -254,9 +293,12 @@ def required_approvals(
 
 
 def observed_approvals(change: ChangeRequest, now: datetime) -> tuple[Observed, ...]:
-    """When each approval was first seen, and the risk and what ran at that time."""
-    observed = {o.index: o for o in change.status.observed}
-    base, risk = change_base(change.status.plans, {}), effective_risk(change, {})
+    """When each approval was first seen, and the risk and what ran at that time.
+
+    ``change`` has the plans that its approvers saw: those in its stored status, not newer ones.
+    """
+    observed, plans = {o.index: o for o in change.status.observed}, change.status.plans
+    base, risk = (change_base(plans, {}), effective_risk(change, {})) if plans else (None, None)
     return tuple(
         observed.get(i) or Observed(index=i, at=now, risk=risk, base=base) for i in range(len(change.status.approvals))
     )
@@ -286,10 +328,10 @@ def _plan_digest_is_required(
 def _base_changed_condition(change: ChangeRequest, count: Count, base: str, now: datetime) -> list[Condition]:
     """Return the condition BaseChanged, once somebody has approved the change."""
     approved = {index for index, entry in enumerate(change.status.approvals) if entry.decision == "Approved"}
-    if not approved:
+    if not approved or change.status.plan_digest is None:
         return []
     base_changed = any(o.index in approved and o.base not in (None, base) for o in change.status.observed)
-    risk_rose = any(RISK_ROSE in objection for objection in count.ignored)
+    risk_rose = any(each.reason is UncountedReason.RISK_ROSE for each in count.uncounted)
     message = "what runs has changed since the approval" if base_changed else ""
     if base_changed:
         message += (

@@ -6,6 +6,9 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.ballots import (
+    UncountedDecision,
+)
 from lockflight.api.change_records import Bypass, Review, ReviewOutcome
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount, find, parse_duration
@@ -218,12 +221,17 @@ class Ratification:
     count: Count
 
     @property
+    def uncounted(self) -> tuple[UncountedDecision, ...]:
+        """The approvals in the ratifying roles that do not count."""
+        roles = {need.role for need in self.count.needs}
+        return tuple(each for each in self.count.uncounted if each.role in roles)
+
+    @property
     def missing(self) -> str:
         """What is missing, as a message."""
         if self.count.rejected_by:
             return f"{self.count.rejected_by} refused to ratify it: roll it back, then review it with outcome BackedOut"
-        roles = {f"({need.role})" for need in self.count.needs}
-        uncounted = [text for text in self.count.ignored if any(role in text for role in roles)]
+        uncounted = [each.message for each in self.uncounted]
         ignored = f"; not counted: {', '.join(uncounted)}" if uncounted else ""
         return f"ratification {self.count.summary}, needs {self.count.missing}{ignored}"
 

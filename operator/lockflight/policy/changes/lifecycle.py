@@ -8,11 +8,17 @@ from functools import cache
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ENDED, ChangePhase, ChangeRequest
-from lockflight.api.common import ChangeType, find
+from lockflight.api.ballots import (
+    MAX_MESSAGE,
+    MissingStatement,
+)
+from lockflight.api.changerequest import ENDED, ChangePhase, ChangeRequest, ChangeRequestStatus
+from lockflight.api.common import ChangeType, RoleCount, find
 from lockflight.api.environment_rules import REVIEW
+from lockflight.api.governance import RuleStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.standardchange import StandardChangeStatus
 from lockflight.policy.approvals.decisions import reviews, sign_offs
 from lockflight.policy.approvals.required import (
     Count,
@@ -93,6 +99,8 @@ class ChangeState:
     message: str
     retry_at: datetime | None = None
     approved: bool | None = field(default=None, kw_only=True)
+    awaits_approval: bool = field(default=False, kw_only=True)
+    """Whether nothing but approvals is missing, so that people are asked."""
 
 
 def change_state(
@@ -179,6 +187,7 @@ def _current(
         f"on hold ({hold.reason}); afterwards {current.phase}: {current.message}",
         current.retry_at,
         approved=current.approved,
+        awaits_approval=current.awaits_approval,
     )
 
 
@@ -253,22 +262,45 @@ def _incomplete(
     if pattern is None and not count.needs:
         message = f"{names} requires no approved change, so this one is not needed: cancel it"
         return ChangeState(ChangePhase.ASSESS, reasons.NO_APPROVAL_RULE, message)
+    statements = list(_missing_in_spec(change, production=production))
+    if statements:
+        return ChangeState(ChangePhase.ASSESS, statements[0][0], "; ".join(each.message for _, each in statements))
+    return None
+
+
+def missing_statements(change: ChangeRequest, persons: Persons, *, production: bool) -> tuple[MissingStatement, ...]:
+    """Everything that the requester has to add before an approval can last."""
+    statements = [statement for _, statement in _missing_in_spec(change, production=production)]
+    if lacks_submission(change, persons):
+        meta = change.metadata
+        message = f"a person has to submit it: lockflight -n {meta.namespace} change submit {meta.name}"
+        statements.append(MissingStatement(field="status.submissions", message=message))
+    return tuple(statements)
+
+
+def _missing_in_spec(change: ChangeRequest, *, production: bool) -> Iterator[tuple[str, MissingStatement]]:
+    """The required fields that are missing, each with its reason for the condition Approved."""
+    spec = change.spec
     if spec.type is ChangeType.NORMAL and (spec.risk is None or not (spec.risk.assessment or "").strip()):
         message = "spec.risk.assessment is missing: describe what can go wrong, and how you checked"
-        return ChangeState(ChangePhase.ASSESS, reasons.ASSESSMENT_MISSING, message)
-    if production and not spec.states_security_impact:
-        message = f"spec.impact.security, the impact on security, is missing: {security_impact_advice(change)}"
-        return ChangeState(ChangePhase.ASSESS, reasons.SECURITY_IMPACT_MISSING, message)
+        yield reasons.ASSESSMENT_MISSING, MissingStatement(field="spec.risk.assessment", message=message)
     if spec.rollback_plan is None:
         message = "spec.rollbackPlan is missing: describe how to roll back"
-        return ChangeState(ChangePhase.ASSESS, reasons.NO_ROLLBACK_PLAN, message)
-    return None
+        yield reasons.NO_ROLLBACK_PLAN, MissingStatement(field="spec.rollbackPlan", message=message)
+    if production and not spec.states_security_impact:
+        message = f"spec.impact.security, the impact on security, is missing: {security_impact_advice(change)}"
+        statement = MissingStatement(field="spec.impact.security", message=message[:MAX_MESSAGE])
+        yield reasons.SECURITY_IMPACT_MISSING, statement
 
 
 def _awaiting_approval(change: ChangeRequest, count: Count) -> ChangeState:
     schedule = change.spec.schedule
     return ChangeState(
-        ChangePhase.AUTHORIZE, reasons.APPROVALS_MISSING, count.shortfall, schedule.end if schedule else None
+        ChangePhase.AUTHORIZE,
+        reasons.APPROVALS_MISSING,
+        count.shortfall,
+        schedule.end if schedule else None,
+        awaits_approval=True,
     )
 
 
@@ -377,12 +409,6 @@ def _in_review(
     return ChangeState(ChangePhase.REVIEW, reason, message, until, approved=approved)
 
 
-_SUMMARY: Final = re.compile(r"(\d+)/(\d+) ([-a-z0-9]+)")
-"""One role in ``approvalsSummary``, such as ``1/2 cab``: see ``Count.summary``."""
-_RATIFYING_ROLE: Final = re.compile(r'"role":"([-a-z0-9]+)"')
-"""The role in ``howToApprove``, which is the one that has to ratify an emergency."""
-
-
 @dataclass(frozen=True, slots=True)
 class DecisionRequest:
     """A role that is asked to decide."""
@@ -413,24 +439,51 @@ def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator
     if status.plan_digest is None or status.observed_generation != change.metadata.generation:
         return
     barred = barred_from_approving(change, release)
+    due = change.spec.schedule.end if change.spec.schedule else None
     if owes_ratification(change):
-        due = min(row.due_by for row in status.debts if row.settled_by is None)
-        for role in _RATIFYING_ROLE.findall(status.how_to_approve or "")[:1]:
-            yield DecisionRequest(role, APPROVE, 1, barred, frozenset(), due)
+        due = min(debt.due_by for debt in status.debts if debt.settled_by is None)
+        approving_roles = {need.role for need in status.required_approvals or ()}
+        approvers = (e for e in status.approvals if e.role in approving_roles and e.decision == "Approved")
+        names = (same_person(name) for entry in approvers for name in (entry.by, entry.on_behalf_of) if name)
+        barred = {**dict.fromkeys(names, "an approver of the emergency itself"), **barred}
+    elif status.required_approvals is None and status.phase not in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD):
         return
-    if status.phase not in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD):
-        return
-    current = [e for e in status.approvals
-               if (e.generation, e.plan_digest) == (change.metadata.generation, status.plan_digest)]  # fmt: skip
-    for missing, role in missing_approvals(status.approvals_summary):
-        decided = frozenset(same_person(e.by or "") for e in current if e.role == role and e.decision != "Withdrawn")
-        end = change.spec.schedule.end if change.spec.schedule else None
-        yield DecisionRequest(role, APPROVE, missing, barred, decided, end)
+    uncounted = {each.index for each in status.uncounted_approvals or ()}
+    latest = {(same_person(e.on_behalf_of or e.by or ""), e.role): (n, e) for n, e in enumerate(status.approvals)}
+    current = (change.metadata.generation, status.plan_digest)
+    counted = [
+        key
+        for key, (index, entry) in latest.items()
+        if entry.decision != "Withdrawn" and index not in uncounted and (entry.generation, entry.plan_digest) == current
+    ]
+    for need in roles_asked(status):
+        decided = frozenset(person for person, role in counted if role == need.role)
+        yield DecisionRequest(need.role, APPROVE, need.count, barred, decided, due)
+
+
+def roles_asked(status: ChangeRequestStatus | RuleStatus | StandardChangeStatus) -> tuple[RoleCount, ...]:
+    """The roles that are asked to approve, with the number of approvals that each lacks."""
+    # An empty list may be absent, so only the required approvals show which version wrote the status of a change.
+    if status.missing_approvals or (isinstance(status, ChangeRequestStatus) and status.required_approvals):
+        return status.missing_approvals or ()
+    return tuple(RoleCount(role=role, count=count) for count, role in missing_approvals(status.approvals_summary))
+
+
+def roles_required(status: ChangeRequestStatus) -> tuple[RoleCount, ...]:
+    """The approvals that the change requires, or required when it ended."""
+    if status.required_approvals is not None:
+        return status.required_approvals
+    summary = _OLDER_SUMMARY.findall(status.approvals_summary or "")
+    return tuple(RoleCount(role=role, count=int(count)) for _, count, role in summary)
+
+
+_OLDER_SUMMARY: Final = re.compile(r"(\d+)/(\d+) ([-a-z0-9]+)")
+"""A role in the ``approvalsSummary`` of versions that stored nothing else. Finished changes are not written again."""
 
 
 def missing_approvals(summary: str | None) -> Iterator[tuple[int, str]]:
-    """How many approvals are missing, and in which role, according to an ``approvalsSummary``."""
-    for progress, need, role in _SUMMARY.findall(summary or ""):
+    """How many approvals are missing, and in which role, in a status without ``missingApprovals``."""
+    for progress, need, role in _OLDER_SUMMARY.findall(summary or ""):
         if int(progress) < int(need):
             yield int(need) - int(progress), role
 
@@ -442,8 +495,9 @@ def asked_to_sign_off(
     if promotion.status.phase is not Phase.AWAITING_SIGN_OFF or release is None:
         return
     ballot = sign_offs(promotion, effective, release)
-    count = ballot.count(AssumedRights(persons=persons))
-    needs = {need.role: need.count for need in count.needs}
-    for role, _ in count.missing_roles():
-        decided = frozenset(map(same_person, count.by_role.get(role, ())))
-        yield DecisionRequest(role, SIGN_OFF, needs[role] - len(decided) or 1, ballot.barred, decided)
+    # Only the operator knows whose rights are gone.
+    void = {each.index: each.message for each in promotion.status.uncounted_sign_offs or ()}
+    count = replace(ballot, void=void).count(AssumedRights(persons=persons))
+    for need in count.missing_counts():
+        decided = frozenset(map(same_person, count.by_role.get(need.role, ())))
+        yield DecisionRequest(need.role, SIGN_OFF, need.count, ballot.barred, decided)

@@ -14,7 +14,7 @@ from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.changes.bulk import why_not_approved
-from lockflight.policy.changes.change import current_uses
+from lockflight.policy.changes.change import current_uses, observed_approvals
 from lockflight.policy.changes.emergency import is_emergency, refuse_emergency
 from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
@@ -23,7 +23,7 @@ from lockflight.policy.environments.settings import EmergencyTerms, emergency_te
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import create_change_command
 from lockflight.policy.terms.digests import change_digest
-from lockflight.policy.terms.plan import Plan
+from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
 
@@ -204,6 +204,10 @@ def _approved(
     name, status, plan = change.metadata.name, change.status, inputs.snapshot.plan
     if not isinstance(plan, Plan):
         return waiting(reasons.PLAN_MISSING, "there is no plan that people could approve: see gate Binding")
+    if emergency is None and isinstance(inputs.snapshot.running_footprints, PlanProblem):
+        return waiting(reasons.PLAN_MISSING, "it is not known what runs there, so the risk is unknown: see gate Risk")
+    # An approval that the operator has not seen yet was given for the risk in the status, too.
+    change = change.with_fields(status=status.with_fields(observed=observed_approvals(change, now)))
     # Approvals count only if the plan that people saw is what would be applied now.
     plans, whole_change = {row.environment: row.digest for row in status.plans}, inputs.snapshot.bulk_change or change
     current = plans.get(inputs.effective.name) == plan.digest and status.plan_digest == change_digest(
@@ -228,6 +232,12 @@ def _approved(
         return denied(
             reasons.CHANGE_REJECTED,
             f"change {name} was rejected by {count.rejected_by}: create another change that answers the objection",
+        )
+    if not current and status.approvals and (status.plan_digest is None or environment not in plans):
+        return waiting(
+            reasons.PLAN_CHANGED,
+            f"change {name} has no current plan: wait until the operator has planned it again; if the plan is the "
+            "same, its approvals still count",
         )
     if not current:
         return waiting(

@@ -15,11 +15,16 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import reviews
-from lockflight.policy.approvals.required import barred_from_reviewing, editors_of
+from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.changes.emergency import describe_debt, open_debts, owes_ratification
-from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_sign_off, missing_approvals
+from lockflight.policy.changes.lifecycle import (
+    DecisionRequest,
+    asked_to_approve,
+    asked_to_sign_off,
+    roles_asked,
+)
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.notifications.message import Item, item_id, plain
@@ -61,7 +66,7 @@ def change_requests(change: ChangeRequest, release: Release | None) -> Iterator[
             command=f"lockflight -n {meta.namespace} approve {meta.name} --role {request.role}",
             role=request.role,
             due=request.by,
-            not_for=request.decided | request.barred.keys(),
+            not_for=request.decided | request.barred.keys() | _unable(change, request.role),
             remind_from=request.by if owes_ratification(change) else None,
             environments=environments_of(change),
             data={"planDigest": status.plan_digest or ""},
@@ -70,6 +75,13 @@ def change_requests(change: ChangeRequest, release: Release | None) -> Iterator[
                 row.stack: _about_change(change, request, row.stack) for row in change.spec.releases or ()
             },
         )
+
+
+def _unable(change: ChangeRequest, role: str) -> frozenset[str]:
+    """People whose approval in that role does not count, and would not count if they gave it again."""
+    status = change.status
+    uncounted = (each for each in status.uncounted_approvals or () if each.role == role and not each.reason.is_outdated)
+    return frozenset(same_person(status.approvals[each.index].by or "") for each in uncounted)
 
 
 def _about_change(change: ChangeRequest, request: DecisionRequest, stack: str | None = None) -> tuple[str, ...]:
@@ -218,7 +230,8 @@ def rule_requests(rule: Rule) -> Iterator[Item]:
     if not status.how_to_approve:
         return
     name = f"{BY_NAME[rule.kind].short}/{meta.name}"
-    for missing, role in missing_approvals(status.approvals_summary):
+    for need in roles_asked(status):
+        role = need.role
         yield Item(
             id=item_id(meta.uid, role, str(meta.generation), "approve"),
             type="rule.approvalRequested",
@@ -227,7 +240,7 @@ def rule_requests(rule: Rule) -> Iterator[Item]:
             name=meta.name,
             at=meta.creation_timestamp or _LONG_AGO,
             title=f"Approve {rule.kind} {meta.name}",
-            details=(f"{missing} more as {role}; see the CAB page for what has changed.",),
+            details=(f"{need.count} more as {role}; see the CAB page for what has changed.",),
             page=("cab",),
             command=f"lockflight -n {meta.namespace} rule approve {name} --role {role}",
             role=role,

@@ -31,13 +31,19 @@ async def show(visit: Visit, refused: str = "", status: int = 200) -> web.Respon
     objects = await visit.objects((stack,))
     effective = objects.rules_for(promotion)
     requests = list(asked_to_sign_off(promotion, effective, release, objects.persons)) if effective else []
-    own_entries = [e for e in promotion.status.sign_offs if objects.persons.same(e.by or "", visit.person.name)]
+    uncounted = {each.index: each.message for each in promotion.status.uncounted_sign_offs or ()}
+    own = {
+        n: e for n, e in enumerate(promotion.status.sign_offs) if objects.persons.same(e.by or "", visit.person.name)
+    }
+    not_counted = uncounted.get(max(own, default=-1))
+    own_entries = [] if not_counted else list(own.values())
     return visit.page(
         "sign_off.html",
         status=status,
         live=(stack,),
         title=f"{release.spec.application} {release.spec.version}",
         promotion=promotion,
+        not_counted=not_counted,
         release=release,
         environment=environment,
         url=environment.url(release.spec.application) if environment else None,

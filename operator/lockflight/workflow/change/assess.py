@@ -16,7 +16,6 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.policy.changes import risk as policy
-from lockflight.policy.changes.decision import ACTIVITY_RECHECK_INTERVAL, check_activity
 from lockflight.policy.changes.risk import (
     Facts,
     Risk,
@@ -47,6 +46,7 @@ from lockflight.policy.plans.difference import (
 )
 from lockflight.policy.plans.stand_ins import restore_secrets, scalars
 from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
+from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
 from lockflight.policy.promotion.obstacles import check_authorized
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlannedComponent, PlanProblem, Revision

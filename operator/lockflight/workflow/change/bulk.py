@@ -16,8 +16,8 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes import bulk
 from lockflight.policy.changes.bulk import BulkTarget, schedule_conflicts
-from lockflight.policy.changes.decision import ChangeInputs, decide_change
 from lockflight.policy.changes.override import freezes_to_override
+from lockflight.policy.promotion.change_decision import ChangeInputs, decide_change
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.workflow.audit import trail

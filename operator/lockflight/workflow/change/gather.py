@@ -25,11 +25,12 @@ from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
-from lockflight.policy.changes.decision import ChangeInputs
+from lockflight.policy.changes.change import observed_approvals
 from lockflight.policy.changes.override import change_is_exempt, freezes_to_override
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
 from lockflight.policy.environments.settings import lower_environments_not_passed, unreachable_because
+from lockflight.policy.promotion.change_decision import ChangeInputs
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import PlanProblem
@@ -108,8 +109,16 @@ async def with_plans(
     """The change with its current plans and what it covers in the status, and why some plans cannot be made."""
     plans, problems = plans_of(change, release, assessed, effective_environments, kept_environments)
     plans = await add_field_changes(deps, change, plans, assessed)
-    problems = (*other_problems, *problems)
-    digest = change_digest(plans) if plans and not problems else None
+    stored = change.status.plans if change.status.observed_generation == change.metadata.generation else ()
+    plans = _with_last_known(plans, stored, assessed, change.spec.environments)
+    unplanned = set(assessed) - {plan.environment for plan in plans}
+    is_known = bool(plans) and not other_problems and not (problems and (unplanned or not assessed))
+    digest, problems = change_digest(plans) if is_known else None, (*other_problems, *problems)
+    # People decided on the stored plans, so their approvals are recorded before those are replaced.
+    if change.status.plans:
+        change = change.with_fields(
+            status=change.status.with_fields(observed=observed_approvals(change, deps.clock.now()))
+        )
     status = change.status.with_fields(
         plans=plans,
         plan_digest=digest,
@@ -130,6 +139,33 @@ def _replaced_failures(deps: Deps, change: ChangeRequest) -> tuple[ReplacedFailu
             promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
             replaced += replaced_failures(release, promotions)
     return tuple(replaced[:MAX_REPLACED_FAILURES])
+
+
+def _with_last_known(
+    plans: Iterable[ChangePlan],
+    stored: Iterable[ChangePlan],
+    assessed: Mapping[str, EnvironmentAssessment | PlanProblem],
+    order: Sequence[str],
+) -> tuple[ChangePlan, ...]:
+    """``plans``, with the stored ones where the plan or what runs cannot be read at the moment.
+
+    Approvals stay bound to what people saw. Nothing starts on a stored plan: the gates compare it with a new one.
+    """
+    by_environment = {plan.environment: plan for plan in plans}
+    for plan in stored:
+        answer = assessed.get(plan.environment)
+        if answer is not None and _is_unknown(answer, plan):
+            by_environment[plan.environment] = plan
+    return tuple(by_environment[name] for name in order if name in by_environment)
+
+
+def _is_unknown(answer: EnvironmentAssessment | PlanProblem, stored: ChangePlan) -> bool:
+    """Whether the answer says less than the stored plan, and nothing that contradicts it."""
+    if isinstance(answer, PlanProblem):
+        return not answer.final
+    unread = [each for each in answer.by_cluster.values() or (answer,) if isinstance(each.delta, str)]
+    same_base = answer.base == stored.base or not all(each.revisions for each in unread)
+    return bool(unread) and same_base and answer.plan.digest == stored.digest
 
 
 def _with_surroundings(

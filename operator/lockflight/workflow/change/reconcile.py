@@ -21,10 +21,10 @@ from lockflight.policy.changes.change import (
     observed_approvals,
 )
 from lockflight.policy.changes.coverage import with_coverage
-from lockflight.policy.changes.decision import ChangeDecision, decide_change
 from lockflight.policy.changes.emergency import (
     add_debts,
 )
+from lockflight.policy.promotion.change_decision import ChangeDecision, decide_change
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change.gather import (

@@ -138,6 +138,8 @@ def _status_fields(
     update = {
         "plan_digest": status.digest if needs else None,
         "approvals_summary": status.count.summary if needs and not new else None,
+        "missing_approvals": (() if open_ else status.count.missing_counts()) if needs else None,
+        "uncounted_approvals": status.count.uncounted if needs else None,
         "how_to_approve": status.approve_command if needs and not open_ and not status.count.rejected_by else None,
         "governance": governance,
         "observed": first_seen(rule.status.approvals, rule.status.observed, deps.clock.now()),

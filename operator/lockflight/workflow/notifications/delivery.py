@@ -133,7 +133,8 @@ class Delivery:
             try:
                 decisions = list(requests.decisions(self.deps, stack))
                 announcements = requests.beginning(self.deps, stack, decisions)
-                by_stack[stack] = [*decisions, *announcements, *requests.reviews(self.deps, stack)]
+                notices = requests.notices(self.deps, stack)
+                by_stack[stack] = [*decisions, *notices, *announcements, *requests.reviews(self.deps, stack)]
             except Exception as problem:
                 log.error("unexpected error while collecting requests", stack=stack, exc_info=problem)
                 self.deps.metrics.count("reconcile_errors_total", kind=Notifier.__name__)
@@ -304,11 +305,18 @@ class Delivery:
             for item in stack_items
             if (item.role in notifier.spec.asks if item.role else True)
             and not (person and is_among(person, item.not_for, persons))
+            and self._is_addressee(notifier, item)
             and self._concerns(notifier, item)
         ]
         # Reviews may pile up, but must not displace decisions.
         order = sorted(items, key=lambda i: (i.type == REVIEW_REQUESTED, i.at, i.stack, i.name, i.role))
         return order[:MOST_REQUESTS]
+
+    def _is_addressee(self, notifier: Notifier, item: Item) -> bool:
+        if not item.only_for:
+            return True
+        person = notifier.spec.person
+        return is_among(person, item.only_for, self.deps.options.persons) if person else bool(item.role)
 
     def _concerns(self, notifier: Notifier, item: Item) -> bool:
         """Whether a notifier reports this: by type of news, stack, and tier."""

@@ -17,6 +17,7 @@ from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.notifications.appointments import appointment
 from lockflight.policy.notifications.message import Item
 from lockflight.policy.notifications.news import announcements
+from lockflight.policy.notifications.notices import change_notices, rule_notices, sign_off_notices
 from lockflight.policy.notifications.requests import (
     Rule,
     change_requests,
@@ -58,6 +59,18 @@ def decisions(deps: Deps, stack: str) -> Iterator[Item]:
     for kind in rules:
         for rule in deps.store.list(kind, stack):
             yield from rule_requests(rule)
+
+
+def notices(deps: Deps, stack: str) -> Iterator[Item]:
+    """What single people have to know: that their decision does not count, or that their change is incomplete."""
+    for change in deps.store.by_index(ChangeRequest, Index.CHANGES_TO_DECIDE, stack, ""):
+        yield from change_notices(change, deps.clock.now())
+    for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER_WAY, stack, ""):
+        yield from sign_off_notices(promotion)
+    rules: tuple[type[Rule], ...] = (Environment, FreezeWindow, ReleaseCalendar, StandardChange)
+    for kind in rules:
+        for rule in deps.store.list(kind, stack):
+            yield from rule_notices(rule)
 
 
 def reviews(deps: Deps, stack: str) -> Iterator[Item]:

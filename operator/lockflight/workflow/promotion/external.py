@@ -23,6 +23,7 @@ from lockflight.api.promotion import (
 )
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.decisions import attestations
+from lockflight.policy.approvals.decisions import sign_offs as sign_off_ballot
 from lockflight.policy.approvals.external import (
     Rows,
     apply_attestations,
@@ -301,7 +302,8 @@ async def reconcile_sign_off(deps: Deps, promotion: Promotion) -> datetime | Non
     if ended is None:
         await _keep_awaiting_sign_off(deps, snapshot)
     else:
-        await end_promotion(deps, snapshot.promotion, ended.phase, ended.reason, ended.message)
+        status = snapshot.promotion.status.with_fields(missing_sign_offs=None)
+        await end_promotion(deps, snapshot.promotion, ended.phase, ended.reason, ended.message, status=status)
     return None
 
 
@@ -320,17 +322,20 @@ def _sign_off_outcome(s: Snapshot) -> Finish | None:
 
 async def _keep_awaiting_sign_off(deps: Deps, s: Snapshot) -> None:
     promotion, generation, now = s.promotion, s.promotion.metadata.generation, deps.clock.now()
+    status = promotion.status
     if s.release is None:
         message = f"release {promotion.spec.release_ref.name} was deleted: its sign-offs cannot be counted"
     elif s.effective is None:
         message = f"environment {promotion.spec.environment_ref.name} was deleted: its sign-offs cannot be counted"
     else:
         message = sign_offs(promotion, s.effective, s.release, s.rights).message
+        count = sign_off_ballot(promotion, s.effective, s.release).count(s.rights)
+        status = status.with_fields(missing_sign_offs=count.missing_counts(), uncounted_sign_offs=count.uncounted)
     conditions = progress_conditions(
         promotion.status, None, reasons.AWAITING_SIGN_OFF, message, generation=generation, now=now
     )
     update = {"observed_generation": generation, "conditions": conditions, "waits_for": truncate(message, _MAX_LENGTH)}
-    await write_status(deps, promotion, promotion.status.with_fields(**update), guarded=True)
+    await write_status(deps, promotion, status.with_fields(**update), guarded=True)
 
 
 def aborted_or_superseded(s: Snapshot, waited_for: str) -> Finish | None:

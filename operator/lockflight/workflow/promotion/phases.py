@@ -1,9 +1,12 @@
 """Enter and end the phases of a promotion, build its status, and find out whether people revoked its permission."""
 
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 from lockflight.api import reasons
+from lockflight.api.ballots import (
+    MAX_ROLES,
+)
 from lockflight.api.common import Condition, condition, merge
 from lockflight.api.promotion import (
     Action,
@@ -18,6 +21,7 @@ from lockflight.api.promotion import (
     RemovedStatus,
 )
 from lockflight.policy.approvals.external import cancel_verifications
+from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import next_revision, rollback_revisions
@@ -25,7 +29,7 @@ from lockflight.policy.environments.waves import end_waves
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.policy.terms.verdicts import NamedVerdict
+from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
@@ -171,6 +175,7 @@ def status_with_gates(
             message=truncate(v.verdict.message, 4096),
             retry_at=v.verdict.retry_at,
             freezes=v.verdict.freezes[:64],
+            **_missing_approvals(snapshot, v.verdict),
         )
         for v in verdicts
     )
@@ -178,6 +183,14 @@ def status_with_gates(
         return status.with_fields(gates=gates, plan=plan_status(snapshot.plan))
     # Between two clusters, the plan says what was deployed to the first one.
     return status.with_fields(gates=gates, plan=status.plan if status.waves else None)
+
+
+def _missing_approvals(snapshot: Snapshot, verdict: Verdict) -> dict[str, Any]:
+    """The fields of a gate's status that say which change waits for whom."""
+    if snapshot.change is None or verdict.reason not in (reasons.APPROVALS_MISSING, reasons.PLAN_CHANGED):
+        return {}
+    roles = tuple(each.who for each in verdict.waiting_for)[:MAX_ROLES]
+    return {"change": change_name_in_stack(snapshot.change, snapshot.stack), "roles": roles}
 
 
 def plan_status(plan: Plan) -> PlanStatus:

@@ -132,7 +132,9 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
         yield Index.BULK_CHANGES_FOR, f"{row.stack}/{row.name}"
     for name in environments_with_debts(change):
         yield Index.OWING_FOR, name
-    if change.status.phase in _UNDECIDED or open_debts(change):
+    status = change.status
+    concerns_somebody = status.missing_approvals or status.uncounted_approvals or status.missing_statements
+    if status.phase in _UNDECIDED or concerns_somebody or open_debts(change):
         yield Index.CHANGES_TO_DECIDE, ""
 
 

@@ -1,0 +1,111 @@
+"""What single people have to know: that their decision does not count, or that their change is incomplete."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.ballots import UncountedDecision
+from lockflight.api.changerequest import Approval, ChangeRequest
+from lockflight.api.common import Decision, RoleCount, find
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import BY_NAME
+from lockflight.api.promotion import Phase, Promotion
+from lockflight.policy.approvals.required import same_person
+from lockflight.policy.notifications.message import Item, item_id, plain
+from lockflight.policy.notifications.requests import Rule, environments_of
+
+_AFTER_END: Final = timedelta(days=7)
+"""How long after a change expired its approvers are still told."""
+_LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
+
+
+def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
+    """Tell the requester what is missing, and approvers why their approval does not count."""
+    meta, status = change.metadata, change.status
+    ended = find(status.conditions, reasons.STALLED)
+    if ended is not None and ended.status == "True" and now - ended.last_transition_time > _AFTER_END:
+        return
+    about = _about(change, "change.approvalNotCounted", f"An approval of {meta.name} does not count")
+    about = replace(about, page=("changes", meta.namespace, meta.name), environments=environments_of(change))
+    command = f"lockflight -n {meta.namespace} approve {meta.name}"
+    yield from _uncounted(about, status.approvals, status.uncounted_approvals, status.missing_approvals, command)
+    requesters = frozenset(same_person(name) for name in (meta.creator, change.spec.requested_by) if name)
+    if status.missing_statements and requesters:
+        yield replace(
+            about,
+            id=item_id(meta.uid, "complete", *(each.field for each in status.missing_statements)),
+            type="change.statementRequested",
+            title=plain(f"Complete {meta.name}: {change.spec.title}"),
+            details=(
+                "Nobody is asked to approve it until then.",
+                *(plain(each.message, len(each.message)) for each in status.missing_statements),
+            ),
+            command=f"kubectl -n {meta.namespace} edit lfchg {meta.name}",
+            only_for=requesters,
+        )
+
+
+def sign_off_notices(promotion: Promotion) -> Iterator[Item]:
+    """Tell people why their sign-off does not count."""
+    meta, status = promotion.metadata, promotion.status
+    if status.phase is not Phase.AWAITING_SIGN_OFF:
+        return
+    about = replace(
+        _about(promotion, "promotion.signOffNotCounted", f"A sign-off of {meta.name} does not count"),
+        page=("sign-off", meta.namespace, meta.name),
+        environments=((meta.namespace, promotion.spec.environment_ref.name),),
+    )
+    command = f"lockflight -n {meta.namespace} sign-off {meta.name}"
+    yield from _uncounted(about, status.sign_offs, status.uncounted_sign_offs, status.missing_sign_offs, command)
+
+
+def rule_notices(rule: Rule) -> Iterator[Item]:
+    """Tell approvers of a rule that waits for approval why theirs does not count."""
+    meta, status = rule.metadata, rule.status
+    if not status.missing_approvals:
+        return
+    about = replace(
+        _about(rule, "rule.approvalNotCounted", f"An approval of {rule.kind} {meta.name} does not count"),
+        page=("cab",),
+        environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
+    )
+    command = f"lockflight -n {meta.namespace} rule approve {BY_NAME[rule.kind].short}/{meta.name}"
+    yield from _uncounted(about, status.approvals, status.uncounted_approvals, status.missing_approvals, command)
+
+
+def _about(subject: ChangeRequest | Promotion | Rule, item_type: str, title: str) -> Item:
+    meta = subject.metadata
+    return Item(
+        id=meta.uid,
+        type=item_type,
+        stack=meta.namespace,
+        kind=subject.kind,
+        name=meta.name,
+        at=meta.creation_timestamp or _LONG_AGO,
+        title=title,
+    )
+
+
+def _uncounted(
+    about: Item,
+    entries: Sequence[Decision],
+    uncounted: Sequence[UncountedDecision] | None,
+    missing: Sequence[RoleCount] | None,
+    command: str,
+) -> Iterator[Item]:
+    """One item for each decision that does not count. It has the command if a new decision would."""
+    for decision in uncounted or ():
+        entry = entries[decision.index]
+        names = (entry.by, entry.on_behalf_of if isinstance(entry, Approval) else None)
+        again = decision.reason.is_outdated and any(need.role == decision.role for need in missing or ())
+        yield replace(
+            about,
+            id=item_id(about.id, "not counted", str(decision.index), decision.reason.value),
+            details=(plain(decision.message, len(decision.message)), *(["Please decide again."] if again else [])),
+            command=f"{command} --role {decision.role}" if again else "",
+            role=decision.role,
+            only_for=frozenset(same_person(name) for name in names if name),
+            data={"reason": decision.reason.value},
+        )
