@@ -15,6 +15,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.decisions import reviews
+from lockflight.policy.approvals.failures import describe_replacement, describe_replacements, replaced_failures
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
@@ -45,6 +46,7 @@ _MAX_LINE: Final = 1200
 """Long enough for a link, or for the message of a gate with its command."""
 _MAX_WORK_ITEMS: Final = 20
 """How many work items a request lists. Its page has the others."""
+_MAX_REPLACED: Final = 5
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
@@ -95,7 +97,13 @@ def _about_change(change: ChangeRequest, request: DecisionRequest, stack: str | 
     text = f"{releases} in {', '.join(spec.environments)}, {spec.type.value} change, risk: {level}"
     covers = [each for each in change.status.covers if stack is None or each.environment.startswith(f"{stack}/")]
     brought = (line for each in covers for line in _brought(each, max(1, _MAX_WORK_ITEMS // len(covers))))
-    return plain(text), _missing(request), *_obstacles(change), *brought
+    return (
+        plain(text),
+        _missing(request),
+        *_replaced(describe_replacements(change, stack=stack)),
+        *_obstacles(change),
+        *brought,
+    )
 
 
 def _brought(covers: Coverage | None, limit: int = _MAX_WORK_ITEMS) -> Iterator[str]:
@@ -113,6 +121,13 @@ def _obstacles(change: ChangeRequest) -> Iterator[str]:
     for obstacle, ways_past in describe_closed_gates(change):
         yield plain(f"- {obstacle}", _MAX_LINE)
         yield from (f"  {plain(text, _MAX_LINE)}" for text in ways_past)
+
+
+def _replaced(descriptions: Sequence[str]) -> Iterator[str]:
+    """The first few replaced failures; the page has all of them."""
+    yield from map(plain, descriptions[:_MAX_REPLACED])
+    if len(descriptions) > _MAX_REPLACED:
+        yield f"{len(descriptions) - _MAX_REPLACED} more failure(s) were replaced."
 
 
 def review_requests(
@@ -184,6 +199,7 @@ def sign_off_requests(
     )
     waiting_since = status.verified_at or status.deployed_at or meta.creation_timestamp or _LONG_AGO
     if effective is not None:
+        replaced = [describe_replacement(each) for each in replaced_failures(release, (promotion,))] if release else []
         for request in asked_to_sign_off(promotion, effective, release, persons):
             yield Item(
                 id=item_id(meta.uid, request.role, plan, "sign off"),
@@ -193,7 +209,7 @@ def sign_off_requests(
                 name=meta.name,
                 at=waiting_since,
                 title=plain(f"Sign off {subject} in {environment}"),
-                details=("It is deployed there and has passed its checks.", _missing(request)),
+                details=("It is deployed there and has passed its checks.", *_replaced(replaced), _missing(request)),
                 page=("sign-off", meta.namespace, meta.name),
                 command=f"lockflight -n {meta.namespace} sign-off {meta.name} --role {request.role}",
                 role=request.role,
