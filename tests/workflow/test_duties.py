@@ -124,3 +124,21 @@ async def test_nobody_is_asked_about_their_own_change(fake, person, is_asked):
     await post.later(seconds=1)
     await post.later(seconds=61)
     assert bool(fake.notify.posts) is is_asked
+
+
+@pytest.mark.parametrize(("creator", "waits"), [("kubernetes-admin", False), ("system:serviceaccount:ci:bot", True)])
+async def test_a_change_that_was_approved_while_its_creator_counted_as_a_person_needs_no_submitter(
+    fake, creator, waits
+):
+    await fake.environment("production", PRODUCTION)
+    release = await fake.release("1.0.0")
+    await fake.change("chg-1", release)
+    await fake.settle()
+    await fake.approve("chg-1")
+    await fake.settle()
+    change = await fake.raw("ChangeRequest", "chg-1")
+    change["metadata"]["annotations"][CREATOR_ANNOTATION] = creator
+    await fake.write(change)
+    promotion = await fake.promote(release, "production")
+    await fake.settle()
+    assert await fake.phase(promotion) == ("Waiting" if waits else "Succeeded")

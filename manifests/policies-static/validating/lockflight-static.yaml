@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:8e9eba9aa4120e5dc1c16957297ab74b7ba916fa9be8725c673be5b63138ccd9 '
+      'sha256:9c254f511f61464a1c5c0428f2031eb2075e0cf1ce2869880966bb30dd4cf8af '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

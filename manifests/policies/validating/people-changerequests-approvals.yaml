@@ -352,7 +352,6 @@ spec:
           && variables.persons[2].id.matches('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$')
       )
       || variables.submissions.exists(s, s.?generation.orValue(0) == variables.generation)
-      || variables.standing.exists(e, e.?decision.orValue('') == 'Approved')
     messageExpression: |-
       'the creator ' + variables.creator
       + ' is not known to be one person, so a person must submit this change first: lockflight -n '

@@ -516,12 +516,10 @@ def _person(row: PeopleList) -> Iterator[Check]:
             "'this object was created by automation, so a person must submit it first: lockflight -n ' + "
             "variables.stack + ' change submit ' + variables.name",
         )
-        # Changes that got an approval before this rule existed stay open to the other approvers.
         yield Check(
             "!variables.approves || variables.creator == '' || variables.creator.startsWith('system:serviceaccount:') "
             f"|| !{persons.CREATOR_NEEDS_SUBMITTER} || "
-            "variables.submissions.exists(s, s.?generation.orValue(0) == variables.generation) || "
-            "variables.standing.exists(e, e.?decision.orValue('') == 'Approved')",
+            "variables.submissions.exists(s, s.?generation.orValue(0) == variables.generation)",
             "'the creator ' + variables.creator + ' is not known to be one person, so a person must submit this change "
             "first: lockflight -n ' + variables.stack + ' change submit ' + variables.name",
         )

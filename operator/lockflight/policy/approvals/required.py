@@ -10,7 +10,7 @@ from lockflight.api.ballots import (
     MAX_ROLES,
     UncountedDecision,
 )
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Meta, RoleCount, Tier
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
@@ -264,11 +264,22 @@ def barred_from_reviewing(change: ChangeRequest, release: Release | None) -> Map
     return barred | {same_person(f.changed_by): "who changed it" for f in change.status.findings if f.changed_by}
 
 
+def _approved_without_submitter(change: ChangeRequest, creator: str) -> bool:
+    """Whether this generation was fully approved while its creator counted as a person, as before an upgrade."""
+    status, generation = change.status, change.metadata.generation
+    return (
+        not creator.startswith(("system:", "lockflight:"))
+        and status.phase in (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
+        and any(entry.generation == generation and entry.decision == "Approved" for entry in status.approvals)
+    )
+
+
 def lacks_submission(change: ChangeRequest, persons: Persons = BUILT_IN) -> bool:
     """Whether the change may come from automation, such as GitOps, and no person has submitted this generation yet."""
     creator, generation = change.metadata.creator, change.metadata.generation
     return (
         creator is not None
         and persons.identify(creator).needs_submitter
+        and not _approved_without_submitter(change, creator)
         and not any(e.generation == generation and is_person(e.by or "", persons) for e in change.status.submissions)
     )
