@@ -12,8 +12,10 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.promotion import GateStatus, Outcome, Promotion
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views import promotion as advice
 from lockflight.policy import gates
+from lockflight.policy.notifications.news import announcements
 from tests.printed import commands_in, problem_of
 from tests.unit.charts.helm import HELM
 from tests.unit.cli import fakes
@@ -176,6 +178,19 @@ async def no_change(world):
 @closes(reasons.CHANGE_CONTROL, "alice")
 async def unapproved_change(world):
     return await to_production(world)
+
+
+@closes(reasons.CHANGE_CONTROL, "alice")
+async def unapproved_bulk_change(world):
+    await test_bulk.day(world)
+    return next(o["metadata"]["name"] for o in objects(world, "Promotion") if o["metadata"]["namespace"] == world.stack)
+
+
+@closes(reasons.CHANGE_CONTROL, "alice")
+async def unapproved_bulk_change_that_the_promotion_names(world):
+    promotion = await unapproved_bulk_change(world)
+    await world.edit("Promotion", promotion, changeRequestRef={"name": "cve", "namespace": ROOT})
+    return promotion
 
 
 @closes(reasons.ROLLBACK_PLAN, CHANGE="chg-1")
@@ -384,3 +399,13 @@ async def test_the_command_in_a_mail_does_what_the_mail_asks_for(fake: FakeWorld
     await type_in(fake, words, "carla")
     await post.later(seconds=1)
     assert word in READING or len(fake.records()) > before, "the operator has counted and recorded it"
+
+
+@pytest.mark.parametrize(("namespace", "command"), [(ROOT, "cab agenda -A"), ("payments", "-n payments cab agenda")])
+def test_the_reminder_of_a_meeting_covers_the_stacks_of_its_calendar(namespace: str, command: str) -> None:
+    meeting = {"name": "CAB", "submitBy": fakes.NOW, "at": fakes.NOW + timedelta(hours=2)}
+    raw = fakes.obj(
+        "ReleaseCalendar", "company", test_calendars.FOUR_WEEKLY, {"nextMeeting": meeting}, namespace=namespace
+    )
+    (item,) = announcements((), [ReleaseCalendar.model_validate(raw)], 3, fakes.NOW, root=ROOT)
+    assert item.command == f"lockflight {command}"

@@ -31,7 +31,7 @@ async def test_an_emergency_between_trains_goes_live_after_system_test() -> None
     await bank.review("inc-77", "rhea")
     await bank.until("2026-12-12")
     waits = (await bank.status("ChangeRequest", "inc-77"))["waitsFor"]
-    assert "lockflight -n payments change review inc-77 --role ROLE --accept Order --accept Soak" in waits
+    assert "change review inc-77 --role ROLE --outcome OUTCOME --summary SUMMARY --accept Order --accept Soak" in waits
     await bank.review("inc-77", "rhea", accepts=["Order", "Soak"])
     await bank.settle()
     assert (await bank.status("ChangeRequest", "inc-77"))["phase"] == "Closed"

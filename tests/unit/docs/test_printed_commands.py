@@ -26,7 +26,8 @@ MENTIONS = {
     "cli/change.py": ("use lockflight change create for",),
     "insight/documents/cover.py": (r"\(lockflight audit [a-z-]+\)",),
     "insight/views/agenda.py": ("which lockflight rule approve shows",),
-    "insight/views/promotion.py": ("^lockflight -n $",),
+    "insight/views/promotion.py": ("^(lockflight|kubectl) -n $",),
+    "policy/notifications/notices.py": ("^lockflight .*(approve|sign-off) [x1/]+$",),
     "web/entrance.py": ("(by|start) lockflight ui",),
 }
 """Patterns of words that name a command, or begin one, and are not printed for the reader to run."""

@@ -136,7 +136,7 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
 
     Empty for an unknown gate, and if its message says what to do, or names the gate that does.
     """
-    if "lockflight -n " in gate.message or _OTHER_GATE in gate.message:
+    if "lockflight -n " in gate.message or "kubectl -n " in gate.message or _OTHER_GATE in gate.message:
         return ""
     freeze_namespace, _, freeze = (*gate.freezes, "NAMESPACE/NAME")[0].partition("/")
     step = _BY_REASON.get(gate.reason) or _BY_GATE.get(gate.name, "")
@@ -148,12 +148,11 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
     step = step.replace("--role ROLE", f"--role {_only(gate.roles) if gate.roles else missing_role(gate.message)}")
     stack, application = promotion.metadata.namespace, promotion.status.application or "APPLICATION"
     release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
-    # A bulk change is in the operator's namespace, and is named with it.
-    change_namespace, _, change = (change_of(promotion) or gate.change or "CHANGE").rpartition("/")
+    change_namespace, change = _change_to_act_on(gate, promotion)
     return step.format(
         stack=stack,
         application=application,
-        change_namespace=change_namespace or stack,
+        change_namespace=change_namespace,
         create_change=create_change_command(stack, release, environment),
         create_release=create_release_command(stack, application),
         review=review_command(stack, "CHANGE"),
@@ -163,6 +162,16 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
         change=change,
         lift=f"lockflight -n {freeze_namespace} freeze lift {freeze} --reason WHY",
     )
+
+
+def _change_to_act_on(gate: GateStatus, promotion: Promotion) -> tuple[str, str]:
+    """Namespace and name of the change that advice is about. A bulk change is in the operator's namespace."""
+    stack, ref = promotion.metadata.namespace, promotion.spec.change_request_ref
+    if ref is not None:
+        return ref.namespace or stack, ref.name
+    known = (promotion.status.change, gate.change, *(other.change for other in promotion.status.gates))
+    namespace, _, name = next(filter(None, known), "CHANGE").rpartition("/")
+    return namespace or stack, name
 
 
 def role_to_sign_off(promotion: Promotion) -> str:
