@@ -3,8 +3,8 @@ digest."""
 
 import asyncio
 import json
-from collections.abc import Callable, Collection, Mapping
-from dataclasses import replace
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import Any, Final
 
@@ -81,6 +81,39 @@ async def plan_for(
         return PlanProblem(reasons.RENDER_FAILED, str(problem))
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _PlanInputs:
+    """What a plan is made from, apart from the charts."""
+
+    stack: str
+    release: Release
+    environment: Environment
+    effective: EffectiveEnvironment
+    target: str
+    chart_digests: Mapping[str, str]
+    sources: Sequence[Source]
+    cluster: ClusterScope
+    kept_images: frozenset[str]
+
+    def values(self, of_source: Callable[[Source], Mapping[str, Any]]) -> Mapping[str, MergedValues]:
+        """The values of each component, with what ``of_source`` makes of each source."""
+        external, name = [(s.name, of_source(s)) for s in self.sources], self.environment.metadata.name
+        return {
+            part.name: merge_layers(self.release, part, name, self.effective.spec, external)
+            for part in self.release.spec.parts()
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class _Rendered:
+    """The components as Helm rendered them, with stand-ins for secret values."""
+
+    parts: Sequence[PlannedPart]
+    values: Mapping[str, MergedValues]
+    stand_ins: StandIns
+    images: PlannedImages
+
+
 async def _make_plan(
     deps: Deps,
     stack: str,
@@ -92,145 +125,174 @@ async def _make_plan(
     secrets: bool,
     kept: frozenset[str],
 ) -> Planned:
-    digests = _resolved_chart_digests(release)
-    sources = await rendering.read_sources(deps, stack, effective, secrets=secrets)
-    name = environment.metadata.name
-    parts = release.spec.parts()
-    cluster = await _cluster_scope(deps, environment, target)
-
-    def layered(values: Callable[[Source], Mapping[str, Any]]) -> Mapping[str, MergedValues]:
-        external = [(s.name, values(s)) for s in sources]
-        return {part.name: merge_layers(release, part, name, effective.spec, external) for part in parts}
-
-    real = layered(lambda source: source.values)
+    inputs = _PlanInputs(
+        stack=stack,
+        release=release,
+        environment=environment,
+        effective=effective,
+        target=target,
+        chart_digests=_resolved_chart_digests(release),
+        sources=await rendering.read_sources(deps, stack, effective, secrets=secrets),
+        cluster=await _cluster_scope(deps, environment, target),
+        kept_images=kept,
+    )
+    real, parts = inputs.values(lambda source: source.values), release.spec.parts()
     for part in parts:
-        check_values_size(
-            real[part.name].values, f"the values of component {part.name} in {name}", deps.options.values_max_bytes
-        )
-    key = canonical_digest(
+        subject = f"the values of component {part.name} in {environment.metadata.name}"
+        check_values_size(real[part.name].values, subject, deps.options.values_max_bytes)
+    key = _cache_key(inputs, real, await deps.helm.capabilities_digest(target))
+    async with deps.plan_cache.making(key), deps.working_on(target):
+        cached = deps.plan_cache.get(key)
+        if cached is not None and cached.images.apply_to(release, deps.clock.now()):
+            return cached
+        charts = {part.name: await _pull_chart(deps, release, part, inputs.chart_digests[part.name]) for part in parts}
+        rendered = await _render_with_fallback(deps, inputs, real, charts)
+        planned = _assemble(inputs, real, charts, rendered, deps.options.secrets_key)
+        deps.plan_cache.put(key, planned)
+        return planned
+
+
+def _cache_key(inputs: _PlanInputs, real: Mapping[str, MergedValues], capabilities: str) -> str:
+    """A digest of everything that can change the plan."""
+    release, environment, cluster = inputs.release, inputs.environment, inputs.cluster
+    return canonical_digest(
         {
             # The release digest covers neither the application nor whether components are reversible.
             "release": [release.metadata.name, release.spec.application, release.status.digest],
             "reversible": list(release.spec.irreversible()),
             "helm": sorted(release.spec.helm_releases()),
             "requires": [list(row) for row in requires_of(release)],
-            "charts": digests,
-            "values": {n: v.values for n, v in real.items()},
-            "secrets": sorted(s.name for s in sources if s.secret),
-            "target": [stack, name, environment.spec.tier.value, target],
+            "charts": inputs.chart_digests,
+            "values": {name: merged.values for name, merged in real.items()},
+            "secrets": sorted(source.name for source in inputs.sources if source.secret),
+            "target": [inputs.stack, environment.metadata.name, environment.spec.tier.value, inputs.target],
             "clusterResources": sorted(cluster.allowed),
             "furtherNamespaces": {name: list(resources) for name, resources in cluster.further_namespaces.items()},
             "owners": cluster.owners,
             "wildcardRoles": sorted(cluster.wildcard_roles),
-            "capabilities": await deps.helm.capabilities_digest(target),
-            "rules": rules_of(effective),
-            "images": sorted(kept),
+            "capabilities": capabilities,
+            "rules": rules_of(inputs.effective),
+            "images": sorted(inputs.kept_images),
         }
     )
-    async with deps.plan_cache.making(key), deps.working_on(target):
-        cached = deps.plan_cache.get(key)
-        if cached is not None and cached.images.apply_to(release, deps.clock.now()):
-            return cached
-        charts = {part.name: await _pull_chart(deps, release, part, digests[part.name]) for part in parts}
-        # Approvals bind to masked values, so that a rotated Secret needs no new approval.
-        public = layered(Source.masked)
 
-        async def made(
-            examples: Mapping[str, Any],
-        ) -> tuple[list[PlannedPart], Mapping[str, MergedValues], StandIns, PlannedImages]:
-            stand_ins = StandIns()
-            values = layered(
-                lambda s: stand_ins.replace(s.values, s.name, examples.get(s.name)) if s.secret else s.values
+
+async def _render_with_fallback(
+    deps: Deps, inputs: _PlanInputs, real: Mapping[str, MergedValues], charts: Mapping[str, PulledChart]
+) -> _Rendered:
+    """Render with generated stand-ins for secret values and, if a chart refuses those, with the example values."""
+    try:
+        return await _render(deps, inputs, real, charts, {})
+    except RenderError as error:
+        secret = next((source.name for source in inputs.sources if source.secret), None)
+        if secret is None:
+            raise
+        examples = await rendering.read_examples(deps, inputs.stack, inputs.effective)
+        if not examples:
+            msg = (
+                f"{error} (planned with stand-ins for the values of {secret}; if the chart requires a certain "
+                f"format, add example values that are not secret under the same key with the suffix "
+                f"{rendering.EXAMPLE_SUFFIX})"
             )
-            rendered: list[Renderings] = []
-            apis: frozenset[str] = frozenset()
-            for part in parts:
-                job = render_job(release, part, charts[part.name], values[part.name].values, target, apis)
-                try:
-                    rendered.append(await render_all(deps, job))
-                    deps.render_cache.put(job.values, rendered[-1])
-                    apis |= defined_apis(rendered[-1].objects)
-                except RenderError as problem:
-                    # Helm only got stand-ins for secret values, so its message can be shown.
-                    raise RenderError(f"component {part.name}: {mask_stand_ins(str(problem), stand_ins)}") from None
-            named_images = {image for each in rendered for obj in each.objects for image in images_of(obj)}
-            images = await resolve_images(deps, release, (i for i in named_images if not stand_ins.within(i)), kept)
-            rows = []
-            for part, renderings in zip(parts, rendered, strict=True):
-                rows.append(
-                    await asyncio.to_thread(
-                        plan_part,
-                        part,
-                        release=release,
-                        chart_digest=digests[part.name],
-                        real=real[part.name],
-                        public=public[part.name],
-                        rendered=renderings.with_images(images.references),
-                        target=target,
-                        cluster=cluster,
-                        stand_ins=stand_ins,
-                        key=deps.digest_key,
-                    )
-                )
-            return rows, values, stand_ins, images
+            raise RenderError(msg) from None
+        return await _render(deps, inputs, real, charts, examples)
 
+
+async def _render(
+    deps: Deps,
+    inputs: _PlanInputs,
+    real: Mapping[str, MergedValues],
+    charts: Mapping[str, PulledChart],
+    examples: Mapping[str, Any],
+) -> _Rendered:
+    release, parts, stand_ins = inputs.release, inputs.release.spec.parts(), StandIns()
+    # Approvals bind to masked values, so that a rotated Secret needs no new approval.
+    public = inputs.values(Source.masked)
+    values = inputs.values(
+        lambda s: stand_ins.replace(s.values, s.name, examples.get(s.name)) if s.secret else s.values
+    )
+    rendered: list[Renderings] = []
+    apis: frozenset[str] = frozenset()
+    for part in parts:
+        job = render_job(release, part, charts[part.name], values[part.name].values, inputs.target, apis)
         try:
-            rows, given, stand_ins, images = await made({})
-        except RenderError as problem:
-            secret = next((s.name for s in sources if s.secret), None)
-            if secret is None:
-                raise
-            examples = await rendering.read_examples(deps, stack, effective)
-            if not examples:
-                msg = (
-                    f"{problem} (planned with stand-ins for the values of {secret}; if the chart requires a certain "
-                    f"format, add example values that are not secret under the same key with the suffix "
-                    f"{rendering.EXAMPLE_SUFFIX})"
-                )
-                raise RenderError(msg) from None
-            rows, given, stand_ins, images = await made(examples)
-        # Report the problems of all components at once.
-        problems = [row.component for row in rows if isinstance(row.component, PlanProblem)]
-        if problems:
-            raise _ProblemError(replace(problems[0], message="; ".join(each.message for each in problems)))
-        data = [use for row in rows for use in row.data]
-        for check in effective.spec.exit.verification if effective.spec.exit else ():
-            if check.job is not None:
-                job = {"kind": "Job", "metadata": {"name": check.name}, **check.job.template.model_dump()}
-                data += data_uses(f"verification {check.name}", [job])
-        secret_values = [s.values for s in sources if s.secret]
-        plan = build_plan(
-            stack=stack,
-            environment=name,
-            tier=environment.spec.tier,
-            application=release.spec.application,
-            namespace=target,
-            components=[row.component for row in rows if isinstance(row.component, PlannedComponent)],
-            rules=rules_of(effective),
-            secrets=secret_values,
-            secrets_key=deps.options.secrets_key,
-            steps=external_steps(release),
-            replaceable=release.spec.replace or (),
-            requires=requires_of(release),
+            rendered.append(await render_all(deps, job))
+            deps.render_cache.put(job.values, rendered[-1])
+            apis |= defined_apis(rendered[-1].objects)
+        except RenderError as error:
+            # Helm only got stand-ins for secret values, so its message can be shown.
+            raise RenderError(f"component {part.name}: {mask_stand_ins(str(error), stand_ins)}") from None
+    named_images = {image for each in rendered for obj in each.objects for image in images_of(obj)}
+    public_images = (image for image in named_images if not stand_ins.within(image))
+    images = await resolve_images(deps, release, public_images, inputs.kept_images)
+    planned_parts = [
+        await asyncio.to_thread(
+            plan_part,
+            part,
+            release=release,
+            chart_digest=inputs.chart_digests[part.name],
+            real=real[part.name],
+            public=public[part.name],
+            rendered=renderings.with_images(images.references),
+            target=inputs.target,
+            cluster=inputs.cluster,
+            stand_ins=stand_ins,
+            key=deps.digest_key,
         )
-        plan = replace(
-            plan,
-            parts=tuple(row.part for row in rows if row.part is not None),
-            data=tuple(data),
-            unresolved_images=images.unresolved,
-        )
-        planned = Planned(
-            plan,
-            {n: v.values for n, v in real.items()},
-            charts,
-            {part.name: row.approved for part, row in zip(parts, rows, strict=True) if row.approved is not None},
-            tuple(secret_values),
-            stand_ins,
-            {n: v.values for n, v in given.items()},
-            images,
-        )
-        deps.plan_cache.put(key, planned)
-        return planned
+        for part, renderings in zip(parts, rendered, strict=True)
+    ]
+    return _Rendered(planned_parts, values, stand_ins, images)
+
+
+def _assemble(
+    inputs: _PlanInputs,
+    real: Mapping[str, MergedValues],
+    charts: Mapping[str, PulledChart],
+    rendered: _Rendered,
+    secrets_key: bytes,
+) -> Planned:
+    """The plan of the rendered components. Raises _ProblemError with the problems of all of them."""
+    release, effective, parts = inputs.release, inputs.effective, rendered.parts
+    problems = [part.component for part in parts if isinstance(part.component, PlanProblem)]
+    if problems:
+        raise _ProblemError(replace(problems[0], message="; ".join(each.message for each in problems)))
+    data = [use for part in parts for use in part.data]
+    for check in effective.spec.exit.verification if effective.spec.exit else ():
+        if check.job is not None:
+            job = {"kind": "Job", "metadata": {"name": check.name}, **check.job.template.model_dump()}
+            data += data_uses(f"verification {check.name}", [job])
+    secret_values = [source.values for source in inputs.sources if source.secret]
+    plan = build_plan(
+        stack=inputs.stack,
+        environment=inputs.environment.metadata.name,
+        tier=inputs.environment.spec.tier,
+        application=release.spec.application,
+        namespace=inputs.target,
+        components=[part.component for part in parts if isinstance(part.component, PlannedComponent)],
+        rules=rules_of(effective),
+        secrets=secret_values,
+        secrets_key=secrets_key,
+        steps=external_steps(release),
+        replaceable=release.spec.replace or (),
+        requires=requires_of(release),
+    )
+    plan = replace(
+        plan,
+        parts=tuple(each.part for each in parts if each.part is not None),
+        data=tuple(data),
+        unresolved_images=rendered.images.unresolved,
+    )
+    components = zip(release.spec.parts(), parts, strict=True)
+    return Planned(
+        plan,
+        {name: merged.values for name, merged in real.items()},
+        charts,
+        {component.name: part.approved for component, part in components if part.approved is not None},
+        tuple(secret_values),
+        rendered.stand_ins,
+        {name: merged.values for name, merged in rendered.values.items()},
+        rendered.images,
+    )
 
 
 async def _cluster_scope(deps: Deps, environment: Environment, target: str) -> ClusterScope:
