@@ -11,7 +11,8 @@ from lockflight.api.promotion import Promotion
 from lockflight.insight.views.agenda import can_be_decided
 from lockflight.insight.views.change import approvals, change_diff
 from lockflight.insight.views.promotion import next_step
-from lockflight.policy.changes.lifecycle import asked_to_approve
+from lockflight.policy.changes.lifecycle import asked_to_approve, roles_asked, roles_required
+from tests.workflow import test_bulk
 from tests.workflow.test_clusters import connect, production
 from tests.workflow.test_notifications import TWO_OF_CAB, notifier
 from tests.workflow.world import PRODUCTION, UAT, FakeWorld
@@ -230,3 +231,34 @@ async def test_nobody_is_asked_for_a_schedule_inside_a_freeze(fake: FakeWorld) -
     await fake.edit("ChangeRequest", "chg-1", schedule={"start": day(10), "end": day(11)})
     await fake.settle()
     assert await asked(fake, "bob") == ["cab"]
+
+
+async def test_approvals_of_a_bulk_change_survive_an_outage_of_the_registry(fake: FakeWorld) -> None:
+    for name in ("payments", "lending"):
+        test_bulk.stack(fake, name, test_bulk.TWO)
+        test_bulk.promote(fake, name)
+    test_bulk.raised(fake, "payments", "lending")
+    await fake.settle()
+    await test_bulk.approve(fake, "alice")
+    before = test_bulk.whole(fake)
+
+    fake.charts.forget_pulled()
+    fake.charts.down = True
+    await fake.restart()
+    await test_bulk.approve(fake, "bob")
+    during = test_bulk.whole(fake)
+    assert (during["phase"], during["risk"], fake.helm.calls) == ("Assess", before["risk"], [])
+
+    fake.charts.down = False
+    await fake.advance(minutes=5)
+    await fake.advance(minutes=1)
+    assert [use["finished"] for use in test_bulk.whole(fake)["usedBy"]] == [True, True]
+
+
+async def test_a_status_of_an_earlier_version_says_what_is_required_and_missing(fake: FakeWorld) -> None:
+    await waiting(fake, TWO_ROLES)
+    await fake.approve("chg-1", "alice", role="cab")
+    await fake.settle()
+    status = (await change_of(fake)).status
+    older = status.with_fields(required_approvals=None, missing_approvals=None, uncounted_approvals=None)
+    assert (roles_required(older), roles_asked(older)) == (status.required_approvals, status.missing_approvals)

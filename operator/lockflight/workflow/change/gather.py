@@ -13,7 +13,7 @@ from lockflight.api.changerequest import (
     ChangeRequest,
     FreezeInSchedule,
 )
-from lockflight.api.common import ChangeType, Ref
+from lockflight.api.common import ChangeType
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.failures import MAX_REPLACED_FAILURES, ReplacedFailure
@@ -31,7 +31,7 @@ from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
 from lockflight.policy.environments.settings import lower_environments_not_passed, unreachable_because
 from lockflight.policy.promotion.change_decision import ChangeInputs
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
@@ -39,10 +39,10 @@ from lockflight.workflow.change import assess as activities
 from lockflight.workflow.change.assess import Assessment as EnvironmentAssessment
 from lockflight.workflow.change.assess import add_field_changes
 from lockflight.workflow.change.assess import assess as assess_target
-from lockflight.workflow.change.authorized import hypothetical_promotion
+from lockflight.workflow.change.authorized import gather_targets
 from lockflight.workflow.change.coverage import covered_releases
 from lockflight.workflow.change.debts import settle_debts
-from lockflight.workflow.gather import gatherer, rule_objects, selftest
+from lockflight.workflow.gather import rule_objects, selftest
 from lockflight.workflow.gather.rule_objects import ask_rights, calendar_of, critical_date_freezes
 from lockflight.workflow.gather.snapshot import bulk_changes, effective_environment
 from lockflight.workflow.runtime.deps import Deps
@@ -187,22 +187,6 @@ def _with_surroundings(
         **_conflicts(deps, change, effective_environments, targets, now),
     )
     return change.with_fields(status=status)
-
-
-async def gather_targets(deps: Deps, change: ChangeRequest) -> tuple[Snapshot, ...] | None:
-    """The input of the gates in each target; None if the change has neither a release nor an activity."""
-    spec = change.spec
-    # Activities have no release. The name only identifies the hypothetical promotion; see policy.changes.risk.
-    release = Ref(name=spec.release or change.metadata.name)
-    promotions = [hypothetical_promotion(change, release, name) for name in spec.environments]
-    if spec.activity is not None:
-        targets = [await activities.activity_targets(deps, change, spec.activity, each) for each in promotions]
-        # All environments must exist before the activity may begin.
-        return tuple(snapshot for snapshots in targets for snapshot in snapshots) if all(targets) else ()
-    if spec.release_ref is None:
-        return None
-    snapshots = [await gatherer.snapshot_without_helm(deps, promotion) for promotion in promotions]
-    return tuple(snapshot for snapshot in snapshots if snapshot.effective is not None)
 
 
 async def with_self_test(deps: Deps, inputs: ChangeInputs) -> ChangeInputs:
