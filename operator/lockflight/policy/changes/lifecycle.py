@@ -244,7 +244,7 @@ def _incomplete(
     spec, status, names = change.spec, change.status, ", ".join(change.spec.environments)
     if lacks_submission(change, persons):
         message = (
-            f"{change.metadata.creator}, which created this change, is not a human user: a person has to submit it "
+            f"{change.metadata.creator}, which created this change, may be a program: a person has to submit it "
             f"with lockflight -n {change.metadata.namespace} change submit {change.metadata.name}"
         )
         return ChangeState(ChangePhase.NEW, reasons.NOT_SUBMITTED, message)

@@ -135,7 +135,7 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
     if lacks_submission(change, inputs.snapshot.rights.persons):
         # Also required for standard changes: a person has to be responsible.
         message = (
-            f"change {name} was created by {change.metadata.creator}, which is not a human user: a person has to "
+            f"change {name} was created by {change.metadata.creator}, which may be a program: a person has to "
             f"submit it with lockflight -n {change.metadata.namespace} change submit {name}"
         )
         submitter = WaitingFor(who="requester", what=f"submit change {name}")
