@@ -262,3 +262,14 @@ async def test_a_status_of_an_earlier_version_says_what_is_required_and_missing(
     status = (await change_of(fake)).status
     older = status.with_fields(required_approvals=None, missing_approvals=None, uncounted_approvals=None)
     assert (roles_required(older), roles_asked(older)) == (status.required_approvals, status.missing_approvals)
+
+
+async def test_nobody_is_asked_for_a_rollback_plan_that_cannot_work(fake: FakeWorld) -> None:
+    await fake.environment("production", PRODUCTION)
+    await fake.change("chg-1", await fake.release("1.0.0", irreversible=["app"]))
+    await fake.settle()
+    assert await asked(fake, "bob") == []
+    assert "cannot roll back app" in (await fake.status("ChangeRequest", "chg-1"))["waitsFor"]
+    await fake.edit("ChangeRequest", "chg-1", rollbackPlan={"strategy": "Manual", "steps": ["restore"]})
+    await fake.settle()
+    assert await asked(fake, "bob") == ["cab"]

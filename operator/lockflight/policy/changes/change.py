@@ -21,6 +21,7 @@ from lockflight.api.changerequest import (
     ChangeRequestStatus,
     ChangeRisk,
     Observed,
+    Strategy,
     Use,
 )
 from lockflight.api.common import ChangeType, Condition, RiskLevel, RoleCount, Tier, condition, listed, merge
@@ -242,11 +243,35 @@ def with_impossible_schedule(
     if not problems:
         return status
     if lasting:
-        # Moving the schedule voids all approvals, so nobody is asked before that.
-        move = MissingStatement(field="spec.schedule", message="; ".join(lasting)[:MAX_MESSAGE])
-        statements = (*(status.missing_statements or ()), move)
-        status = status.with_fields(missing_statements=statements, missing_approvals=(), how_to_approve=None)
+        status = _needs_edit(status, "spec.schedule", "; ".join(lasting))
     return status.with_fields(waits_for="; ".join(filter(None, [*problems, status.waits_for]))[:512])
+
+
+def with_impossible_rollback(
+    change: ChangeRequest, status: ChangeRequestStatus, irreversible: Sequence[str]
+) -> ChangeRequestStatus:
+    """``status`` that says so if gate RollbackPlan will refuse the strategy because of ``irreversible`` components."""
+    plan, is_undecided = (
+        change.spec.rollback_plan,
+        status.phase in (ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD),
+    )
+    if not irreversible or not is_undecided or plan is None or change.spec.type is not ChangeType.NORMAL:
+        return status
+    if plan.strategy not in (Strategy.HELM_ROLLBACK, Strategy.UNINSTALL):
+        return status
+    problem = (
+        f"spec.rollbackPlan has strategy {plan.strategy}, which cannot roll back {listed(list(irreversible))}: use "
+        "RollForward, Restore, or Manual"
+    )
+    return _needs_edit(status, "spec.rollbackPlan", problem).with_fields(
+        waits_for=f"{problem}; {status.waits_for}"[:512]
+    )
+
+
+def _needs_edit(status: ChangeRequestStatus, field: str, problem: str) -> ChangeRequestStatus:
+    """An edit voids all approvals, so the requester is asked instead of the approvers."""
+    statements = (*(status.missing_statements or ()), MissingStatement(field=field, message=problem[:MAX_MESSAGE]))
+    return status.with_fields(missing_statements=statements, missing_approvals=(), how_to_approve=None)
 
 
 def change_subject(change: ChangeRequest) -> str:

@@ -13,7 +13,12 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.changes.change import change_status, with_gates, with_impossible_schedule
+from lockflight.policy.changes.change import (
+    change_status,
+    with_gates,
+    with_impossible_rollback,
+    with_impossible_schedule,
+)
 from lockflight.policy.changes.emergency import Ratification
 from lockflight.policy.changes.risk import ACTIVITY_GATES, mark_activity_begun
 from lockflight.policy.promotion.obstacles import check_authorized
@@ -42,6 +47,8 @@ class ChangeInputs:
     delegations: Sequence[Delegation] = ()
     overridden_freezes: Sequence[FreezeWindow] = ()
     calendars: Sequence[tuple[EffectiveEnvironment, ReleaseCalendar]] = ()
+    irreversible: Sequence[str] = ()
+    """What Helm cannot roll back in the environments that require a change."""
     pattern: Verdict | None = None
     """The verdict on a standard change."""
     ratification: Ratification | None = None
@@ -84,9 +91,10 @@ def decide_change(inputs: ChangeInputs, now: datetime) -> ChangeDecision:
     authorized = ChangeDecision(change.status, None)
     if inputs.targets is not None:
         authorized = decide_authorized(change, inputs.targets, now, self_tested=inputs.self_tested)
+    status = with_impossible_rollback(change, authorized.status, inputs.irreversible)
     times = (assessment.retry_at, authorized.retry_at, inputs.next_debt_check)
     return ChangeDecision(
-        with_impossible_schedule(change, authorized.status, inputs.calendars),
+        with_impossible_schedule(change, status, inputs.calendars),
         min(filter(None, times), default=None),
         needs_self_test=authorized.needs_self_test,
         lacks_plan=bool(inputs.problems),

@@ -23,7 +23,7 @@ from lockflight.policy.terms.plan import PlanProblem
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change.assess import Assessment
 from lockflight.workflow.change.assess import assess as assess_target
-from lockflight.workflow.change.gather import scheduled_changes, with_plans
+from lockflight.workflow.change.gather import irreversible_in, scheduled_changes, with_plans
 from lockflight.workflow.change.reconcile import change_is_finished, write_change
 from lockflight.workflow.gather.rule_objects import ask_rights, critical_date_freezes
 from lockflight.workflow.gather.snapshot import effective_environment
@@ -90,6 +90,7 @@ async def gather_bulk_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         problems=problems,
         rights=await ask_rights(deps, ballot.questions(deps.options.persons), fresh=False),
         delegations=delegations,
+        irreversible=irreversible_in(assessed, effective),
         overridden_freezes=_overridden_freezes(deps, change, targets, deps.clock.now()),
     )
 

@@ -90,6 +90,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         delegations=delegations,
         overridden_freezes=freezes_to_override(change, freezes),
         calendars=tuple((e, c) for e in effective.values() if (c := calendar_of(deps, stack, e)) is not None),
+        irreversible=irreversible_in(assessed, effective),
         pattern=await _evaluate_standard_change(deps, planned, assessed, effective),
         ratification=ratification,
         next_debt_check=next_debt_check,
@@ -139,6 +140,18 @@ def _replaced_failures(deps: Deps, change: ChangeRequest) -> tuple[ReplacedFailu
             promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
             replaced += replaced_failures(release, promotions)
     return tuple(replaced[:MAX_REPLACED_FAILURES])
+
+
+def irreversible_in(
+    assessed: Mapping[str, EnvironmentAssessment | PlanProblem], effective: Mapping[str, EffectiveEnvironment]
+) -> tuple[str, ...]:
+    """What Helm cannot roll back in the environments that require a change."""
+    plans = (
+        answer.plan
+        for name, answer in assessed.items()
+        if isinstance(answer, EnvironmentAssessment) and effective[name].spec.change_control is not None
+    )
+    return tuple(dict.fromkeys(name for plan in plans for name in plan.irreversible))
 
 
 def _with_last_known(
