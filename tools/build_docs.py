@@ -36,6 +36,8 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
     ),
     "Operate": (
         "docs/install.md",
+        "docs/versions.md",
+        "docs/troubleshooting.md",
         "docs/rights.md",
         "docs/persons.md",
         "docs/tiers.md",
@@ -54,7 +56,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "charts/*/README.md",
     ),
     "Audit": ("docs/reports.md", "docs/audit.md", "docs/compliance.md"),
-    "Security": ("docs/security.md", "docs/threat-model.md", "docs/bad-input.md"),
+    "Security": ("docs/security.md", "docs/threat-model.md", "docs/bad-input.md", "SECURITY.md"),
     "Gates": ("docs/gates/README.md", "docs/gates/*.md"),
     "Kinds": ("docs/kinds/*.md",),
     "Reference": ("docs/cli.md", "docs/left-out.md", "CHANGELOG.md", "manifests/**/README.md"),
