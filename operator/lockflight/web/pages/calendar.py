@@ -67,13 +67,9 @@ async def show(visit: Visit) -> web.Response:
 
 def _with_entries(objects: ReadableObjects, root: str, stacks: Sequence[str]) -> Sequence[str]:
     """The stacks that add something to the calendar. If none does, the first one shows what applies to all."""
-    return [
-        stack
-        for stack in stacks
-        if followed_calendars(objects, root, (stack,))
-        or objects.all(FreezeWindow, (stack,))
-        or any(change.spec.schedule for change in objects.all(ChangeRequest, (stack,)))
-    ] or stacks[:1]
+    busy = {freeze.metadata.namespace for freeze in objects.all(FreezeWindow, stacks)}
+    busy |= {change.metadata.namespace for change in objects.all(ChangeRequest, stacks) if change.spec.schedule}
+    return [stack for stack in stacks if stack in busy or followed_calendars(objects, root, (stack,))] or stacks[:1]
 
 
 async def file(visit: Visit) -> web.Response:
