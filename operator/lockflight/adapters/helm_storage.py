@@ -237,9 +237,17 @@ def _ran_since(hook: Mapping[str, Any], began: str | None) -> bool:
 
 def _contents(release: Mapping[str, Any], uid: str) -> str:
     """Covers what a rollback applies. Helm changes the rest when the next revision is deployed."""
-    hooks = [[str(hook.get(key)) for key in _HOOK] for hook in release.get("hooks") or ()]
+    hooks = [[str(hook.get(key)) for key in _HOOK] for hook in map(_before_tests, release.get("hooks") or ())]
     identity = [release.get("namespace"), release.get("name"), release.get("version")]
     return canonical_digest([uid, identity, release.get("manifest") or "", hooks])
+
+
+def _before_tests(hook: Mapping[str, Any]) -> Mapping[str, Any]:
+    """A hook as it was deployed. When Helm runs a test without a delete policy, it stores its default as the policy."""
+    has_default = hook.get("delete_policies") == ["before-hook-creation"]
+    is_stated = "helm.sh/hook-delete-policy" in (hook.get("manifest") or "")
+    is_test = hook.get("events") == ["test"]
+    return {**hook, "delete_policies": None} if is_test and has_default and not is_stated else hook
 
 
 def _failed(text: str) -> str:

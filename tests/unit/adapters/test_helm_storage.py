@@ -75,3 +75,12 @@ async def test_revisions_are_listed_again_only_for_decisions_after_changes_and_a
     storage.note_change("payments-production", "payments-app")
     # The API server's cache may not have the change yet, so its answer is not kept.
     assert [await lists(0.5), await lists(0.1), await lists(1), await lists(1)] == [1, 1, 1, 0]
+
+
+def test_running_a_test_does_not_change_the_digest_that_a_rollback_checks() -> None:
+    def contents(**changes: object) -> str:
+        hook = {"name": "test", "kind": "Pod", "manifest": "kind: Pod", "events": ["test"], **changes}
+        return helm_storage._contents({"name": "payments-app", "version": 1, "hooks": [hook]}, "uid")
+
+    assert contents(delete_policies=["before-hook-creation"], last_run={"phase": "Succeeded"}) == contents()
+    assert contents(delete_policies=["hook-succeeded"]) != contents()
