@@ -13,6 +13,7 @@ from lockflight.insight.views import change as view
 from lockflight.policy.gates import evaluate_one
 from lockflight.policy.notifications.requests import change_requests
 from lockflight.workflow.gather.gatherer import gather_fresh
+from lockflight.workflow.notifications.requests import decisions
 from tests.workflow import test_bulk as bulk
 from tests.workflow.test_emergency import RULE
 from tests.workflow.test_waves import regions, versions
@@ -170,6 +171,12 @@ async def test_the_author_cannot_sign_off_although_the_release_has_been_in_uat(
     await world.settle()
     promotion = await world.promote(await release(world, "1.2.0", "nina"), "uat")
     await world.settle()
+    (request,) = (item for item in decisions(world.process.deps, world.stack) if item.name == promotion)
+    assert request.details[-3:] == (
+        "- PAY-120 work of nina (1.2.0)",
+        "- PAY-110 work of sam (1.1.0)",
+        f"Commits: {LINK}",
+    )
     if older_operator:
         raw = await world.raw("Promotion", promotion)
         del raw["status"]["covers"]

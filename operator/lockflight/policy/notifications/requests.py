@@ -209,7 +209,12 @@ def sign_off_requests(
                 name=meta.name,
                 at=waiting_since,
                 title=plain(f"Sign off {subject} in {environment}"),
-                details=("It is deployed there and has passed its checks.", *_replaced(replaced), _missing(request)),
+                details=(
+                    "It is deployed there and has passed its checks.",
+                    *_replaced(replaced),
+                    _missing(request),
+                    *_brought(status.covers),
+                ),
                 page=("sign-off", meta.namespace, meta.name),
                 command=f"lockflight -n {meta.namespace} sign-off {meta.name} --role {request.role}",
                 role=request.role,
