@@ -172,7 +172,7 @@ async def test_the_author_cannot_sign_off_although_the_release_has_been_in_uat(
     promotion = await world.promote(await release(world, "1.2.0", "nina"), "uat")
     await world.settle()
     (request,) = (item for item in decisions(world.process.deps, world.stack) if item.name == promotion)
-    assert request.details[-3:] == (
+    assert request.details[-4:-1] == (
         "- PAY-120 work of nina (1.2.0)",
         "- PAY-110 work of sam (1.1.0)",
         f"Commits: {LINK}",

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.release import Release
-from lockflight.policy.changes.coverage import contributions_to_keep, coverage, describe_versions, describe_work_items
+from lockflight.policy.approvals.coverage import contributions_to_keep, coverage, describe_versions, describe_work_items
 
 
 def release(version: str, **spec: Any) -> Release:

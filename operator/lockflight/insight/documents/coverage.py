@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.documents.model import Block, table
-from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
+from lockflight.policy.approvals.coverage import describe_comparison, describe_versions, describe_work_items
 
 
 def covered_table(changes: Iterable[ChangeRequest], stack: str | None = None) -> Block | None:

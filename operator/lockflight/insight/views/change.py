@@ -15,11 +15,11 @@ from lockflight.api.release import Release
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.wording import Fact, one_line, short, when
+from lockflight.policy.approvals.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.changes.bulk import with_all_targets
-from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
 from lockflight.policy.records import change_application

@@ -11,9 +11,9 @@ from lockflight.api.common import find
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.wording import when
+from lockflight.policy.approvals.coverage import describe_versions
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.approvals.failures import describe_replacement, replaced_results
-from lockflight.policy.changes.coverage import describe_versions
 from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
 
 _RAISE = "{create_change}"

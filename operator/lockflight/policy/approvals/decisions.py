@@ -22,6 +22,7 @@ from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.ballot import Authority, Ballot, Objection
+from lockflight.policy.approvals.coverage import coverage_of_target, with_coverage
 from lockflight.policy.approvals.required import (
     RuleObject,
     authors_of,
@@ -32,7 +33,6 @@ from lockflight.policy.approvals.required import (
     required_rule_approvals,
     rules_needing_approval,
 )
-from lockflight.policy.changes.coverage import coverage_of_target, with_coverage
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question

@@ -14,11 +14,11 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
+from lockflight.policy.approvals.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.approvals.decisions import reviews
 from lockflight.policy.approvals.failures import describe_replacement, describe_replacements, replaced_failures
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.changes.back_out import back_out_until
-from lockflight.policy.changes.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.changes.emergency import describe_debt, open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import (
     DecisionRequest,

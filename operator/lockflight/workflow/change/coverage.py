@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.coverage import Coverage
-from lockflight.policy.changes.coverage import coverage, listed_per_environment, running_versions
+from lockflight.policy.approvals.coverage import coverage, listed_per_environment, running_versions
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.workflow.change.assess import Assessment

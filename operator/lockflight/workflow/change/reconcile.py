@@ -16,11 +16,11 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import Debt
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Promotion
+from lockflight.policy.approvals.coverage import with_coverage
 from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.change import (
     observed_approvals,
 )
-from lockflight.policy.changes.coverage import with_coverage
 from lockflight.policy.changes.emergency import (
     add_debts,
 )

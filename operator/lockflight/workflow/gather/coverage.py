@@ -8,7 +8,7 @@ from lockflight.api.coverage import Contribution, Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
-from lockflight.policy.changes.coverage import contributions_to_keep, coverage, running_versions
+from lockflight.policy.approvals.coverage import contributions_to_keep, coverage, running_versions
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.versions import version_order
 from lockflight.workflow.gather.passages import current_targets

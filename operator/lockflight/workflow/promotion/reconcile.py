@@ -42,9 +42,9 @@ from lockflight.api.promotion import (
     Phase,
     Promotion,
 )
+from lockflight.policy.approvals.coverage import coverage_of_target
 from lockflight.policy.approvals.external import pending_steps
 from lockflight.policy.changes.bulk import change_name_in_stack, part_for_stack
-from lockflight.policy.changes.coverage import coverage_of_target
 from lockflight.policy.changes.emergency import is_emergency, new_debts
 from lockflight.policy.changes.override import overridden_freezes, override_record
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS

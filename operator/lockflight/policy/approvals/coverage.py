@@ -21,8 +21,8 @@ from lockflight.api.coverage import (
     WorkItem,
 )
 from lockflight.api.release import Release, ReleaseType
-from lockflight.policy.changes.git_links import comparison_url, is_same_repository
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.git_links import comparison_url, is_same_repository
 from lockflight.policy.terms.plan import HelmStatus, Plan, Revision
 from lockflight.policy.terms.versions import version_order
 
