@@ -36,6 +36,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
     ),
     "Operate": (
         "docs/install.md",
+        "docs/upgrade.md",
         "docs/versions.md",
         "docs/troubleshooting.md",
         "docs/rights.md",
