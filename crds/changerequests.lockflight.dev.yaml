@@ -373,6 +373,17 @@ spec:
                 - severity
                 - openedAt
                 type: object
+              putBack:
+                description: 'Deprecated: use revertDrift.'
+                properties:
+                  drift:
+                    description: Digest of the drift to correct, from status.drift of the Environment.
+                    maxLength: 71
+                    pattern: ^sha256:[0-9a-f]{64}$
+                    type: string
+                required:
+                - drift
+                type: object
               reason:
                 description: Why the change is needed.
                 maxLength: 1024
@@ -526,6 +537,29 @@ spec:
                 required:
                 - name
                 type: object
+              takesOver:
+                description: 'Deprecated: use acceptDrift.'
+                items:
+                  description: 'Drift that a change accepts: its release is deployed over the drifted objects.'
+                  properties:
+                    drift:
+                      description: Digest of the drift, from status.drift of the Environment.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    environment:
+                      description: Environment with the drift.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - environment
+                  - drift
+                  type: object
+                maxItems: 16
+                type: array
+                x-kubernetes-list-map-keys:
+                - drift
+                x-kubernetes-list-type: map
               title:
                 description: One-line summary for the agenda of the change board.
                 maxLength: 256
@@ -538,6 +572,18 @@ spec:
                 - Normal
                 - Emergency
                 type: string
+              unauthorised:
+                description: 'Deprecated: use unauthorized.'
+                properties:
+                  application:
+                    description: Application that was modified. The environment is in spec.environments.
+                    maxLength: 40
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
+                required:
+                - application
+                type: object
               unauthorized:
                 description: 'Set only by the operator: records a modification without permission, which must be reviewed.'
                 properties:
@@ -560,8 +606,8 @@ spec:
             - fieldPath: .releaseRef
               message: 'a change deploys a release, deploys releases of several stacks, or is an activity: set exactly
                 one of releaseRef, releases and activity'
-              rule: '(has(self.releaseRef) ? 1 : 0) + (has(self.activity) ? 1 : 0) + (has(self.unauthorized) ? 1 : 0)
-                + (has(self.releases) ? 1 : 0) == 1'
+              rule: '(has(self.releaseRef) ? 1 : 0) + (has(self.activity) ? 1 : 0) + ((has(self.unauthorized) || has(self.unauthorised))
+                ? 1 : 0) + (has(self.releases) ? 1 : 0) == 1'
             - fieldPath: .type
               message: 'an activity must be a Normal change: set type to Normal'
               rule: '!has(self.activity) || self.type == ''Normal'''
@@ -577,7 +623,7 @@ spec:
               rule: has(self.standardChangeRef) == (self.type == 'Standard')
             - fieldPath: .incident
               message: 'an Emergency needs an incident: set incident.id, incident.severity and incident.openedAt'
-              rule: '!(self.type == ''Emergency'' && !has(self.unauthorized)) || has(self.incident)'
+              rule: '!(self.type == ''Emergency'' && !(has(self.unauthorized) || has(self.unauthorised))) || has(self.incident)'
             - fieldPath: .incident
               message: 'incident is only allowed with type Emergency: remove it'
               rule: '!has(self.incident) || self.type == ''Emergency'''
@@ -609,9 +655,13 @@ spec:
               message: 'only the operator sets unauthorized: it cannot be added, changed or removed'
               rule: has(self.unauthorized) == has(oldSelf.unauthorized) && (!has(self.unauthorized) || self.unauthorized
                 == oldSelf.unauthorized)
+            - fieldPath: .unauthorised
+              message: 'only the operator sets unauthorized: it cannot be added, changed or removed'
+              rule: has(self.unauthorised) == has(oldSelf.unauthorised) && (!has(self.unauthorised) || self.unauthorised
+                == oldSelf.unauthorised)
             - fieldPath: .revertDrift
               message: 'revertDrift is only allowed in records of unauthorized changes: promote the previous release instead'
-              rule: '!has(self.revertDrift) || has(self.unauthorized)'
+              rule: '!(has(self.revertDrift) || has(self.putBack)) || (has(self.unauthorized) || has(self.unauthorised))'
             - fieldPath: .cancel
               message: 'a canceled change cannot be reactivated: create another one'
               rule: '!has(oldSelf.cancel) || has(self.cancel)'
@@ -619,6 +669,16 @@ spec:
               message: rollbackPlan.until must be after schedule.start
               rule: '!has(self.schedule) || !has(self.rollbackPlan) || !has(self.rollbackPlan.until) || self.rollbackPlan.until
                 > self.schedule.start'
+            - fieldPath: .unauthorised
+              message: 'unauthorised is the former name of unauthorized, and their values differ: remove unauthorised'
+              rule: '!has(self.unauthorised) || !has(self.unauthorized) || self.unauthorized.application == self.unauthorised.application'
+            - fieldPath: .putBack
+              message: 'putBack is the former name of revertDrift, and their values differ: remove putBack'
+              rule: '!has(self.putBack) || !has(self.revertDrift) || self.revertDrift.drift == self.putBack.drift'
+            - fieldPath: .takesOver
+              message: 'takesOver is the former name of acceptDrift, and their values differ: remove takesOver'
+              rule: '!has(self.takesOver) || !has(self.acceptDrift) || size(self.acceptDrift) == size(self.takesOver)
+                && self.acceptDrift.all(a, self.takesOver.exists(b, a.drift == b.drift && a.environment == b.environment))'
           status:
             default:
               approvals: []
@@ -1261,6 +1321,7 @@ spec:
                 - Expired
                 - Canceled
                 - OnHold
+                - Cancelled
                 type: string
               planDigest:
                 description: Digest of all plans, to which approvals are bound.
@@ -1708,11 +1769,12 @@ spec:
         - fieldPath: .spec
           message: 'this change has ended and cannot be edited: create another one'
           rule: self.spec == oldSelf.spec || !has(oldSelf.status) || !has(oldSelf.status.phase) || !(oldSelf.status.phase
-            in ['Closed', 'Rejected', 'Canceled'])
+            in ['Closed', 'Rejected', 'Canceled', 'Cancelled'])
         - fieldPath: .status.phase
           message: 'the phase of a change that has ended cannot change: create another change'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.phase) || !(oldSelf.status.phase in [''Closed'', ''Rejected'',
-            ''Canceled'']) || has(self.status) && has(self.status.phase) && self.status.phase == oldSelf.status.phase'
+            ''Canceled'', ''Cancelled'']) || has(self.status) && has(self.status.phase) && (self.status.phase == oldSelf.status.phase
+            || [self.status.phase, oldSelf.status.phase].all(phase, phase in [''Canceled'', ''Cancelled'']))'
         - fieldPath: .status.phase
           message: a change in use can only proceed to Implement, Review or Closed
           rule: '!has(oldSelf.status) || !has(oldSelf.status.phase) || !(oldSelf.status.phase in [''Implement'', ''Review''])
@@ -1721,7 +1783,7 @@ spec:
           message: 'this change has ended, so it cannot be decided: create another one, or use lockflight -n STACK change
             reopen CHANGE'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.phase) || !(oldSelf.status.phase in [''Closed'', ''Rejected'',
-            ''Canceled'']) || size(self.status.approvals) == size(oldSelf.status.approvals)'
+            ''Canceled'', ''Cancelled'']) || size(self.status.approvals) == size(oldSelf.status.approvals)'
         - fieldPath: .spec.cancel
           message: 'a change that was carried out cannot be canceled: review it with lockflight -n STACK change review
             CHANGE --role ROLE --outcome OUTCOME --summary SUMMARY'

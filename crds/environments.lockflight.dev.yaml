@@ -415,6 +415,32 @@ spec:
                         x-kubernetes-list-map-keys:
                         - role
                         x-kubernetes-list-type: map
+                      catalogue:
+                        description: 'Deprecated: use catalog.'
+                        items:
+                          description: How many different people with a role are required.
+                          properties:
+                            count:
+                              description: Number of different people. Default 1.
+                              format: int64
+                              maximum: 10
+                              minimum: 1
+                              type: integer
+                            role:
+                              description: The role, as named in RBAC (approvalroles).
+                              maxLength: 40
+                              minLength: 1
+                              pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                              type: string
+                          required:
+                          - role
+                          type: object
+                        maxItems: 8
+                        minItems: 1
+                        type: array
+                        x-kubernetes-list-map-keys:
+                        - role
+                        x-kubernetes-list-type: map
                       suspendAfterFailures:
                         description: Number of failed uses after which a StandardChange is suspended until it is edited
                           and approved again. Default 1.
@@ -422,9 +448,17 @@ spec:
                         maximum: 10
                         minimum: 1
                         type: integer
-                    required:
-                    - catalog
+                    required: []
                     type: object
+                    x-kubernetes-validations:
+                    - fieldPath: .catalogue
+                      message: 'catalogue is the former name of catalog, and their values differ: remove catalogue'
+                      rule: '!has(self.catalogue) || !has(self.catalog) || size(self.catalog) == size(self.catalogue)
+                        && self.catalog.all(a, self.catalogue.exists(b, a.role == b.role && (has(a.count) ? a.count :
+                        1) == (has(b.count) ? b.count : 1)))'
+                    - fieldPath: .catalog
+                      message: catalog is required
+                      rule: has(self.catalog) || has(self.catalogue)
                 type: object
               data:
                 description: The data allowed in this environment.
@@ -437,6 +471,7 @@ spec:
                       - Synthetic
                       - Anonymized
                       - Production
+                      - Anonymised
                       type: string
                     maxItems: 3
                     minItems: 1
@@ -1347,6 +1382,32 @@ spec:
                         type: object
                       maxItems: 8
                       type: array
+                    putBack:
+                      description: 'Deprecated: use revert.'
+                      properties:
+                        lastAt:
+                          description: When the latest attempt began.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        message:
+                          description: Result of the latest attempt, or why none is made.
+                          maxLength: 1024
+                          type: string
+                        promotionUID:
+                          description: UID of the Promotion whose state is restored.
+                          maxLength: 64
+                          type: string
+                        tries:
+                          description: Number of attempts since the target last stayed unchanged.
+                          format: int64
+                          minimum: 0
+                          type: integer
+                      required:
+                      - tries
+                      - promotionUID
+                      - lastAt
+                      type: object
                     revert:
                       description: Attempts to correct the drift.
                       properties:

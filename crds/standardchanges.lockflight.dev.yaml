@@ -131,7 +131,8 @@ spec:
                 - kinds
                 type: object
               securityImpact:
-                description: Impact on security of every change that follows this pattern, or that there is none.
+                description: Impact on security of every change that follows this pattern, or that there is none. The
+                  change board cannot approve the pattern without it.
                 maxLength: 1024
                 pattern: \S
                 type: string
@@ -147,7 +148,6 @@ spec:
             required:
             - title
             - pattern
-            - securityImpact
             - validUntil
             type: object
             x-kubernetes-validations:

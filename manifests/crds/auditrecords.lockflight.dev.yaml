@@ -86,6 +86,10 @@ spec:
                 - Released
                 - AccessGranted
                 - AccessEnded
+                - TakenBack
+                - PutBack
+                - Unauthorised
+                - AccessGiven
                 type: string
               at:
                 description: Time of the record, in UTC without fractions of a second (RFC 3339).

@@ -1000,6 +1000,7 @@ spec:
                       - Failed
                       - Ignored
                       - Canceled
+                      - Cancelled
                       type: string
                   required:
                   - name

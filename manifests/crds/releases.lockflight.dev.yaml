@@ -180,6 +180,7 @@ spec:
                             - Synthetic
                             - Anonymized
                             - Production
+                            - Anonymised
                             type: string
                           name:
                             description: Name of the data set. Objects whose name equals it or ends with it have its class.

@@ -1,5 +1,6 @@
 """Generates the CRDs and the field tables in the docs from the models. With ``--check``, shows what is out of date."""
 
+import copy
 import difflib
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,7 +12,8 @@ from pydantic import BaseModel
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 from pydantic_core import core_schema
 
-from lockflight.api.common import GROUP, VERSION
+from lockflight.api import legacy
+from lockflight.api.common import GROUP, VERSION, Cel
 from lockflight.api.kinds import KINDS, Column, Kind
 
 Json = dict[str, Any]
@@ -163,6 +165,7 @@ def crd(kind: Kind) -> Json:
     """The CustomResourceDefinition of ``kind``. Raises NotStructuralError if the model cannot be expressed."""
     schema = structural(kind.model, without=frozenset(_THEIR_OWN))
     schema["properties"] |= _THEIR_OWN
+    _add_former_spellings(schema, kind)
     if "status" in schema["properties"]:
         _unseen(schema["properties"]["status"])
         for field in schema["properties"]["status"]["properties"].values():
@@ -198,6 +201,27 @@ def crd(kind: Kind) -> Json:
             ],
         },
     }
+
+
+def _add_former_spellings(schema: Json, kind: Kind) -> None:
+    """Lets the API server accept and keep the fields and values of earlier versions."""
+    for steps, renamed in legacy.below(kind.name):
+        node = schema
+        for step in steps:
+            node = node["items"] if step == "[]" else node["properties"][step]
+        if isinstance(renamed, legacy.RenamedValue):
+            node["enum"] = [*node["enum"], renamed.old]
+            continue
+        old, new = renamed.old, renamed.new
+        node["properties"][old] = copy.deepcopy(node["properties"][new]) | {"description": f"Deprecated: use {new}."}
+        added = []
+        if renamed.same:
+            added.append(Cel(f"!has(self.{old}) || !has(self.{new}) || {renamed.same}", renamed.conflict, old))
+        if new in node.get("required", []):
+            node["required"] = [name for name in node["required"] if name != new]
+            added.append(Cel(f"has(self.{new}) || has(self.{old})", f"{new} is required", new))
+        if added:
+            node["x-kubernetes-validations"] = [*node.get("x-kubernetes-validations", []), *map(Cel.schema, added)]
 
 
 def _unseen(status: Json) -> None:
@@ -245,7 +269,8 @@ def replaced(page: str, kind: Kind) -> str:
 
 
 def _generated(kind: Kind) -> str:
-    schema = crd(kind)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    # Without former spellings, which only the upgrade page lists.
+    schema = structural(kind.model, without=frozenset(_THEIR_OWN))
     parts: list[str] = []
     for name in [part for part in ("spec", "status") if part in schema["properties"]]:
         rows = "\n".join(_field_rows(schema["properties"][name], ""))

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:9c254f511f61464a1c5c0428f2031eb2075e0cf1ce2869880966bb30dd4cf8af '
+      'sha256:7728942fd8cc11f84ffc022ee45f45c4361e7a0279ee7d6616abf4eb9e393cf5 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -33,6 +33,11 @@ spec:
       'only the operator can set spec.unauthorized: remove it'
     message: refused by lockflight-changes
     reason: Forbidden
+  - expression: variables.operator || !has(object.spec.unauthorised)
+    messageExpression: |-
+      'only the operator can set spec.unauthorised: remove it'
+    message: refused by lockflight-changes
+    reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -8,6 +8,7 @@ from lockflight.admission.accounts import CLEANS_UP
 from lockflight.admission.guard import annotation_lines, malformed
 from lockflight.admission.manifest import OPERATOR, Check, Match, has_permission, literal, mutating, validating
 from lockflight.admission.writers import ROOT_TOKEN
+from lockflight.api import legacy
 from lockflight.api.common import (
     CANARY,
     CREATOR_ANNOTATION,
@@ -209,10 +210,11 @@ def _changes() -> list[dict[str, Any]]:
         {"user": _USER, "operator": f"variables.user == {literal(OPERATOR)}"},
         [
             Check(
-                "variables.operator || !has(object.spec.unauthorized)",
-                "'only the operator can set spec.unauthorized: remove it'",
+                f"variables.operator || !has(object.spec.{name})",
+                f"'only the operator can set spec.{name}: remove it'",
                 "Forbidden",
             )
+            for name in legacy.names("ChangeRequest.spec", "unauthorized")
         ],
     )
 

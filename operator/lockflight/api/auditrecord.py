@@ -2,10 +2,11 @@
 
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, Literal, Self
 
-from pydantic import Field
+from pydantic import Field, ModelWrapValidatorHandler, SerializerFunctionWrapHandler, model_serializer, model_validator
 
+from lockflight.api import legacy
 from lockflight.api.common import API_VERSION, Cel, Digest, Groups, Meta, ObjectName, Schema, Uid, rules
 
 LAST_SEQUENCE = 9_999_999_999
@@ -88,6 +89,27 @@ class AuditRecordSpec(Schema):
     )
     previous: Digest = Field(description="Hash of the previous record. In the first record, the digest of the stack.")
     hash: Digest = Field(description="SHA-256 over the canonical JSON (RFC 8785) of the fields above.")
+
+    _written: dict[str, Any] | None = None
+    """Action, key, and facts as they were written, if that was in former spellings."""
+
+    @model_validator(mode="wrap")
+    @classmethod
+    def _read(cls, data: Any, handler: ModelWrapValidatorHandler[Self]) -> Self:
+        translated = legacy.translate_record(data) if isinstance(data, dict) else data
+        spec = handler(translated)
+        if translated is not data:
+            spec._written = {name: data[name] for name in ("action", "key", "facts") if name in data}  # noqa: SLF001
+        return spec
+
+    @model_serializer(mode="wrap")
+    def _write(self, handler: SerializerFunctionWrapHandler) -> Any:
+        """The record as it was written, which is what its hash covers. A copy with other content is not that record."""
+        dumped = handler(self)
+        if self._written is None:
+            return dumped
+        written = dumped | self._written
+        return written if legacy.translate_record(written) == dumped else dumped
 
     @property
     def instant(self) -> datetime:

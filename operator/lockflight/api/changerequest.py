@@ -6,6 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import ConfigDict, Field
 
+from lockflight.api import legacy
 from lockflight.api.ballots import (
     MissingStatement,
     RoleCounts,
@@ -182,7 +183,12 @@ BEGUN = (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
 
 
 def _phases(phases: Iterable[ChangePhase]) -> str:
-    return str([phase.value for phase in phases])
+    return str([text for phase in phases for text in legacy.spellings("ChangeRequest.status.phase", phase.value)])
+
+
+def _has(field: str) -> str:
+    """In CEL: whether the spec has the field under any of its names."""
+    return f"({' || '.join(f'has(self.{name})' for name in legacy.names('ChangeRequest.spec', field))})"
 
 
 class ExternalRef(Schema):
@@ -198,9 +204,11 @@ class ExternalRef(Schema):
 class ChangeRequestSpec(Schema):
     """What is requested. Every edit creates a new generation, which invalidates approvals."""
 
+    _legacy = legacy.reader("ChangeRequest.spec")
+
     model_config = rules(
         Cel(
-            "(has(self.releaseRef) ? 1 : 0) + (has(self.activity) ? 1 : 0) + (has(self.unauthorized) ? 1 : 0) + "
+            f"(has(self.releaseRef) ? 1 : 0) + (has(self.activity) ? 1 : 0) + ({_has('unauthorized')} ? 1 : 0) + "
             "(has(self.releases) ? 1 : 0) == 1",
             "a change deploys a release, deploys releases of several stacks, or is an activity: set exactly one of "
             "releaseRef, releases and activity",
@@ -228,7 +236,7 @@ class ChangeRequestSpec(Schema):
             "standardChangeRef",
         ),
         Cel(
-            "!(self.type == 'Emergency' && !has(self.unauthorized)) || has(self.incident)",
+            f"!(self.type == 'Emergency' && !{_has('unauthorized')}) || has(self.incident)",
             "an Emergency needs an incident: set incident.id, incident.severity and incident.openedAt",
             "incident",
         ),
@@ -265,9 +273,12 @@ class ChangeRequestSpec(Schema):
             "access",
         ),
         fixed("releases", "releases cannot be changed: create another change for other releases"),
-        fixed("unauthorized", "only the operator sets unauthorized: it cannot be added, changed or removed"),
+        *(
+            fixed(name, "only the operator sets unauthorized: it cannot be added, changed or removed")
+            for name in legacy.names("ChangeRequest.spec", "unauthorized")
+        ),
         Cel(
-            "!has(self.revertDrift) || has(self.unauthorized)",
+            f"!{_has('revertDrift')} || {_has('unauthorized')}",
             "revertDrift is only allowed in records of unauthorized changes: promote the previous release instead",
             "revertDrift",
         ),
@@ -504,6 +515,8 @@ class ChangeRisk(Schema):
 class ChangeRequestStatus(Schema):
     """Current state. People write submissions, approvals and review; the operator writes everything else."""
 
+    _legacy = legacy.reader("ChangeRequest.status")
+
     model_config = ConfigDict(json_schema_extra={"default": {"submissions": [], "approvals": [], "review": []}})
 
     observed_generation: int = Field(0, description="Generation of the spec that this status describes.")
@@ -592,7 +605,8 @@ class ChangeRequest(Schema):
         ),
         Cel(
             f"!has(oldSelf.status) || !has(oldSelf.status.phase) || !(oldSelf.status.phase in {_phases(ENDED)}) || "
-            "has(self.status) && has(self.status.phase) && self.status.phase == oldSelf.status.phase",
+            "has(self.status) && has(self.status.phase) && (self.status.phase == oldSelf.status.phase || "
+            f"[self.status.phase, oldSelf.status.phase].all(phase, phase in {_phases([ChangePhase.CANCELED])}))",
             "the phase of a change that has ended cannot change: create another change",
             "status.phase",
         ),

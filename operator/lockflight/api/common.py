@@ -11,6 +11,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from pydantic.alias_generators import to_camel
 from pydantic.config import JsonDict
 
+from lockflight.api import legacy
 from lockflight.api.schema import MOST_VALUES_LEVELS, is_nested_deeper
 
 GROUP = "lockflight.dev"
@@ -371,9 +372,11 @@ class Condition(Schema):
     status: Status = Field(description="True, False or Unknown.")
     observed_generation: int = Field(0, description="Generation of the spec that was evaluated.")
     last_transition_time: Time = Field(description="When status last changed.")
-    reason: Annotated[str, Field(pattern=r"^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$", max_length=128)] = Field(
-        description="Machine-readable reason in CamelCase."
-    )
+    reason: Annotated[
+        str,
+        Field(pattern=r"^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$", max_length=128),
+        BeforeValidator(legacy.translate_reason),
+    ] = Field(description="Machine-readable reason in CamelCase.")
     message: Annotated[str, Field(max_length=MESSAGE_LIMIT)] = Field("", description="Human-readable explanation.")
 
 
@@ -383,6 +386,7 @@ Conditions = Annotated[
         max_length=16,
         json_schema_extra=keyed("type"),
     ),
+    BeforeValidator(legacy.translate_conditions),
 ]
 
 

@@ -5,7 +5,7 @@ from typing import Annotated, Any, Literal, Self
 
 from pydantic import ConfigDict, Field
 
-from lockflight.api import reasons
+from lockflight.api import legacy, reasons
 from lockflight.api.add_ons import FurtherNamespace, Resource, RoleName
 from lockflight.api.address import address_of, cluster_of
 from lockflight.api.common import (
@@ -375,6 +375,8 @@ class ValuesSource(Schema):
 class EnvironmentSpec(Schema):
     """Configuration by the platform team. Missing fields are taken from the baseline of the tier."""
 
+    _legacy = legacy.reader("Environment.spec")
+
     model_config = rules(
         Cel("self.tier == oldSelf.tier", "tier cannot be changed: create another Environment", "tier"),
         Cel(
@@ -539,6 +541,8 @@ _NOT_PROCESSED: dict[str, Any] = {
 
 class EnvironmentStatus(RuleStatus):
     """Current state, and the approvals of the environment's rules."""
+
+    _legacy = legacy.reader("Environment.status")
 
     model_config = ConfigDict(json_schema_extra={"default": {"approvals": [], **_NOT_PROCESSED}})
 

@@ -3,8 +3,9 @@
 from enum import StrEnum
 from typing import Annotated, Literal
 
-from pydantic import ConfigDict, Field
+from pydantic import BeforeValidator, ConfigDict, Field
 
+from lockflight.api import legacy
 from lockflight.api.ballots import (
     MAX_ROLES,
     RoleCounts,
@@ -136,7 +137,9 @@ class GateStatus(Schema):
 
     name: Annotated[str, Field(max_length=32)] = Field(description="Name of the gate.")
     outcome: Outcome
-    reason: Annotated[str, Field(max_length=64)] = Field(description="Machine-readable reason in CamelCase.")
+    reason: Annotated[str, Field(max_length=64), BeforeValidator(legacy.translate_reason)] = Field(
+        description="Machine-readable reason in CamelCase."
+    )
     message: Annotated[str, Field(max_length=4096)] = Field("", description="Human-readable explanation.")
     retry_at: Time | None = Field(None, description="When the result may change without any action.")
     freezes: Annotated[tuple[Annotated[str, Field(max_length=512)], ...], Field(max_length=64)] = Field(
@@ -367,6 +370,8 @@ class HistoryEntry(Schema):
 
 class PromotionStatus(Schema):
     """Current state. People write signOffs and attestations; the operator writes everything else."""
+
+    _legacy = legacy.reader("Promotion.status")
 
     model_config = ConfigDict(json_schema_extra={"default": {"signOffs": [], "attestations": []}})
 

@@ -6,6 +6,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, ConfigDict, Field
 
+from lockflight.api import legacy
 from lockflight.api.changerequest import Strategy
 from lockflight.api.common import (
     API_VERSION,
@@ -242,6 +243,8 @@ _IMMUTABLE = (
 
 class ReleaseSpec(Schema):
     """The content of the release. Immutable, except hold."""
+
+    _legacy = legacy.reader("Release.spec")
 
     model_config = rules(
         Cel(

@@ -89,8 +89,10 @@ class StandardChangeSpec(Schema):
 
     title: Annotated[str, Field(min_length=1, max_length=256)] = Field(description="One-line summary for the catalog.")
     pattern: Pattern
-    security_impact: Text = Field(
-        description="Impact on security of every change that follows this pattern, or that there is none."
+    security_impact: Text | None = Field(
+        None,
+        description="Impact on security of every change that follows this pattern, or that there is none. The "
+        "change board cannot approve the pattern without it.",
     )
     max_uses: Annotated[int, Field(ge=1, le=MOST_USES)] | None = Field(
         None, description="Maximum number of uses over all generations. Default: no limit."

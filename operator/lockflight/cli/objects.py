@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from difflib import get_close_matches
 from typing import Any, TypeVar
 
+from lockflight.api import legacy
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, CREATOR_GROUPS_ANNOTATION, EDITORS_ANNOTATION
@@ -164,7 +165,7 @@ def create(app: App, model: type[AnyObject], name: str | None, spec: dict[str, A
 
 def edit(app: App, kind: Kind, current: Manifest, spec: dict[str, Any]) -> Manifest:
     """Merge ``spec`` into the object ``current``, and record the current user as an editor."""
-    patch: dict[str, Any] = {"spec": spec}
+    patch: dict[str, Any] = {"spec": legacy.replacing(f"{kind.name}.spec", current.get("spec") or {}, spec)}
     annotations = current["metadata"].get("annotations") or {}
     editors = [name for name in annotations.get(EDITORS_ANNOTATION, "").split("\n") if name]
     if kind in SIGNED:

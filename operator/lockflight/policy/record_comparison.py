@@ -224,7 +224,7 @@ def _missing_entries(
 def _entries(recorded: _RecordedState, obj: Promotion | ChangeRequest, due: Iterable[AuditEntry]) -> Iterator[Finding]:
     for entry in due:
         record = recorded.sealed.get(entry.id)
-        if record is None and entry.id in recorded.kept:
+        if record is None and entry.is_among(recorded.kept):
             continue
         if record is None:
             yield _without(obj, entry.action, entry.key)

@@ -315,10 +315,10 @@ def _not_put_forward(world: World, who: str) -> None:
     world.append_entries(who, world.planned(who="operator"), entry())
 
 
-def _invent_a_finding(world: World, who: str) -> None:
+def _invent_a_finding(world: World, who: str, field: str = "unauthorized") -> None:
     incident = {"id": "INC-1", "severity": "Sev1", "openedAt": "2026-11-24T12:00:00Z"}
-    mark = {"application": "payments"}
-    world.make("changerequests", who, type="Emergency", incident=incident, unauthorized=mark, releaseRef=None)
+    mark = {field: {"application": "payments"}}
+    world.make("changerequests", who, type="Emergency", incident=incident, releaseRef=None, **mark)
 
 
 def _observed(plural: str, **status: object) -> Act:
@@ -625,6 +625,9 @@ _EVIDENCE: dict[str, _Tries] = {
 _UNAUTHORIZED: dict[str, _Tries] = {
     "only the operator can set spec.unauthorized": (
         ("a record of an unauthorized change of one's own making", "jo", _invent_a_finding),
+    ),
+    "only the operator can set spec.unauthorised": (
+        ("such a record under its former name", "jo", lambda world, who: _invent_a_finding(world, who, "unauthorised")),
     ),
 }
 _PROMOTIONS: dict[str, _Tries] = {

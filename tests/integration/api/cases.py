@@ -66,6 +66,27 @@ _RELEASE = "{} of a release cannot be changed: create another version"
 _PROMOTION = "{} of a promotion cannot be changed: create another promotion"
 _UNHELD: Json = {"spec.hold": DROP}
 
+_PAYMENTS: Json = {"application": "payments"}
+_FOUND: Json = {**EMERGENCY, "spec.releaseRef": DROP, "spec.unauthorised": _PAYMENTS}
+_DRIFT, _OTHER_DRIFT = ({"drift": "sha256:" + digit * 64} for digit in "ab")
+_ACCEPTED, _OTHER_ACCEPTED = ([{"environment": name, **_DRIFT}] for name in ("production", "uat"))
+_RENAMED: tuple[tuple[str, str, str, str, Json, object, object, object], ...] = (
+    (
+        "Environment",
+        "spec.changeControl.standard",
+        "catalogue",
+        "catalog",
+        {},
+        [{"role": "cab"}, {"role": "security", "count": 2}],
+        [{"role": "security", "count": 2}, {"role": "cab", "count": 1}],
+        [{"role": "cab"}, {"role": "security"}],
+    ),
+    ("ChangeRequest", "spec", "unauthorised", "unauthorized", _FOUND, _PAYMENTS, _PAYMENTS, {"application": "ledger"}),
+    ("ChangeRequest", "spec", "putBack", "revertDrift", _FOUND, _DRIFT, _DRIFT, _OTHER_DRIFT),
+    ("ChangeRequest", "spec", "takesOver", "acceptDrift", {}, _ACCEPTED, _ACCEPTED, _OTHER_ACCEPTED),
+)
+"""Kind, place, former and today's name, other fields, a value, the same value, and another one."""
+
 _REVIEWED: Json = {"type": "pull-request", "result": "Passed", "reviewers": ["rob"], "authors": ["jo"]}
 _WAIVED: Json = {"type": "pen-test", "result": "NotApplicable", "role": "test-lead", "reason": "not reachable"}
 EVIDENCE: tuple[tuple[str, Json, Json, tuple[str, ...]], ...] = (
@@ -605,7 +626,8 @@ CASES = [
     Case(
         "ChangeRequest",
         "",
-        "this change has ended, so it cannot be decided: create another one, or use lockflight change reopen",
+        "this change has ended, so it cannot be decided: create another one, or use "
+        "lockflight -n STACK change reopen CHANGE",
         {"status.waitsFor": "nothing"},
         {"status.approvals": [{"role": "cab", "decision": "Approved", "by": "alice"}]},
         before={},
@@ -614,7 +636,8 @@ CASES = [
     Case(
         "ChangeRequest",
         "",
-        "a change that was carried out cannot be canceled: review it with lockflight change review",
+        "a change that was carried out cannot be canceled: review it with "
+        "lockflight -n STACK change review CHANGE --role ROLE --outcome OUTCOME --summary SUMMARY",
         {"spec.title": "Payments 2.4.0, second try"},
         {"spec.cancel": {"reason": "too late"}},
         before={},
@@ -832,6 +855,23 @@ CASES = [
         "standardChangeRef is required with type Standard, and not allowed with other types",
         {"spec.type": "Standard", "spec.standardChangeRef": {"name": "patch-upgrade"}},
         {"spec.type": "Standard"},
+    ),
+    *(
+        Case(
+            kind,
+            where,
+            f"{old} is the former name of {new}, and their values differ: remove {old}",
+            {**also, f"{where}.{new}": value, f"{where}.{old}": same},
+            {**also, f"{where}.{new}": value, f"{where}.{old}": other},
+        )
+        for kind, where, old, new, also, value, same, other in _RENAMED
+    ),
+    Case(
+        "Environment",
+        "spec.changeControl.standard",
+        "catalog is required",
+        {"spec.changeControl.standard": {"catalogue": [{"role": "cab"}]}},
+        {"spec.changeControl.standard": {}},
     ),
     Case(
         "ChangeRequest",

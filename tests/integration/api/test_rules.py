@@ -10,7 +10,7 @@ from lockflight.crdgen import crd
 from lockflight.policy.changes.lifecycle import reachable_phases
 
 from .cases import CASES, INCIDENT, Case
-from .objects import Json, change, documented
+from .objects import DROP, Json, change, documented
 from .server import MERGE_PATCH, RefusedError, Server
 
 
@@ -78,6 +78,37 @@ def _objects_to(server: Server, stored: Json, phase: ChangePhase | None) -> set[
     except RefusedError as refused:
         return {cause.field for cause in refused.causes}
     return set()
+
+
+FORMER: Json = {"spec.type": "Emergency", "spec.releaseRef": DROP, "spec.unauthorised": {"application": "payments"}}
+
+
+def test_a_former_name_is_no_way_around_a_rule(server: Server) -> None:
+    example, drift = documented("ChangeRequest")[0], {"drift": "sha256:" + "a" * 64}
+    with pytest.raises(RefusedError, match="revertDrift is only allowed"):
+        server.try_create(change(example, {"spec.putBack": drift}))
+    with pytest.raises(RefusedError, match="set exactly one of"):
+        server.try_create(change(example, {"spec.unauthorised": {"application": "payments"}}))
+    record = change(example, FORMER)
+    stored = server.create(record)
+    for name in ("putBack", "revertDrift"):
+        assert server.try_replace(stored, change(record, {f"spec.{name}": drift}))["spec"][name] == drift
+    for edit in ({"spec.unauthorised.application": "ledger"}, {"spec.unauthorised": DROP}):
+        with pytest.raises(RefusedError, match="only the operator sets unauthorized"):
+            server.try_replace(stored, change(record, edit))
+    with pytest.raises(RefusedError, match="only the operator sets unauthorized"):
+        server.try_replace(server.create(example), record)
+
+
+def test_a_change_that_ended_under_the_former_spelling_stays_ended(server: Server) -> None:
+    example = documented("ChangeRequest")[0]
+    stored = server.patch_status(server.create(example), {"status": {"phase": "Cancelled"}}, MERGE_PATCH)
+    assert {after for after in ChangePhase if not _objects_to(server, stored, after)} == {ChangePhase.CANCELED}
+    with pytest.raises(RefusedError, match="has ended and cannot be edited"):
+        server.try_replace(stored, change(example, {"spec.title": "Another"}))
+    with pytest.raises(RefusedError, match="cannot be decided"):
+        server.patch_status(stored, {"status": {"approvals": [{"role": "cab", "decision": "Approved"}]}}, MERGE_PATCH)
+    server.patch_status(stored, {"status": {"waitsFor": "nothing"}}, MERGE_PATCH)
 
 
 def test_the_type_can_change_until_the_first_decision(server: Server) -> None:

@@ -11,7 +11,7 @@ from functools import partial
 import pytest
 
 from lockflight.api.kinds import BY_NAME, KINDS, Kind
-from lockflight.crdgen import crd
+from lockflight.crdgen import structural
 
 from .objects import Json, full, put
 from .server import JSON_PATCH, RefusedError, Server
@@ -30,7 +30,8 @@ ENTRY = {
 
 
 def _schema(kind: str) -> Json:
-    found: Json = crd(BY_NAME[kind])["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
+    """Without former spellings, whose schema is a copy."""
+    found: Json = structural(BY_NAME[kind].model, without=frozenset({"metadata"}))["properties"]
     return found
 
 

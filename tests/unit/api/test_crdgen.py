@@ -112,11 +112,9 @@ def test_only_fields_without_default_are_required() -> None:
     assert structural(Model)["required"] == ["givenName"]
 
 
-@pytest.mark.parametrize(
-    ("file", "fields"), [("changerequests", {"type", "title", "reason"}), ("standardchanges", {"securityImpact"})]
-)
-def test_a_change_has_to_say_what_and_why(file: str, fields: set[str]) -> None:
-    crd = yaml.safe_load((ROOT / f"crds/{file}.lockflight.dev.yaml").read_text(encoding="utf-8"))
+def test_a_change_has_to_say_what_and_why() -> None:
+    fields = {"type", "title", "reason"}
+    crd = yaml.safe_load((ROOT / "crds/changerequests.lockflight.dev.yaml").read_text(encoding="utf-8"))
     spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
     assert fields - set(spec["required"]) == set()
     assert [name for name in fields if spec["properties"][name].get("minLength", 1) == 0] == []

@@ -1051,6 +1051,7 @@ spec:
                       - Failed
                       - Ignored
                       - Canceled
+                      - Cancelled
                       type: string
                   required:
                   - name

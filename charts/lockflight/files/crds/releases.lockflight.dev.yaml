@@ -193,6 +193,7 @@ spec:
                             - Synthetic
                             - Anonymized
                             - Production
+                            - Anonymised
                             type: string
                           name:
                             description: Name of the data set. Objects whose name

@@ -136,7 +136,8 @@ spec:
                 type: object
               securityImpact:
                 description: Impact on security of every change that follows this
-                  pattern, or that there is none.
+                  pattern, or that there is none. The change board cannot approve
+                  the pattern without it.
                 maxLength: 1024
                 pattern: \S
                 type: string
@@ -152,7 +153,6 @@ spec:
             required:
             - title
             - pattern
-            - securityImpact
             - validUntil
             type: object
             x-kubernetes-validations:

@@ -4,7 +4,7 @@ import base64
 import binascii
 import hashlib
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import rfc8785
 
+from lockflight.api import legacy
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
 from lockflight.api.identities import Identities
 from lockflight.api.kinds import Living
@@ -40,6 +41,10 @@ class AuditEntry:
     def id(self) -> bytes:
         """Identifies the entry, so that it is sealed only once."""
         return identity(self.subject.uid, self.action, self.key)
+
+    def is_among(self, identities: Container[bytes]) -> bool:
+        """Whether one of the identities is that of this entry."""
+        return is_among(self.subject.uid, self.action, self.key, identities)
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +109,17 @@ class Finding:
 
 def identity(uid: str, action: AuditAction, key: str) -> bytes:
     """A 16-byte identifier of a decision, which is sealed at most once in a chain."""
-    return hashlib.sha256(rfc8785.dumps([uid, action.value, key])).digest()[:16]
+    return _identity(uid, action.value, key)
+
+
+def is_among(uid: str, action: AuditAction, key: str, identities: Container[bytes]) -> bool:
+    """Whether one of the identities is that of the decision. Archived records list them as their version spelled it."""
+    spellings = ((action.value, key), *legacy.former_entries(action.value, key))
+    return any(_identity(uid, *spelling) in identities for spelling in spellings)
+
+
+def _identity(uid: str, action: str, key: str) -> bytes:
+    return hashlib.sha256(rfc8785.dumps([uid, action, key])).digest()[:16]
 
 
 def genesis(stack: str) -> Head:
@@ -195,7 +210,9 @@ def _flaws(
             yield Finding(
                 Flaw.UNLINKED, name, f"refers to a previous record with hash {spec.previous}, but that has {head.hash}"
             )
-        entry_identity = identity(spec.subject.uid, spec.action, spec.key)
+        # As written: a version that could not read former spellings recorded such entries again in its own.
+        written = spec.dump()
+        entry_identity = _identity(spec.subject.uid, written["action"], written["key"])
         if entry_identity in identities:
             yield Finding(Flaw.REPEATED, name, f"repeats {spec.action} of {spec.subject.kind} {spec.subject.name}")
         identities.add(entry_identity)

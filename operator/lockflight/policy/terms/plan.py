@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Final
 
+from lockflight.api import legacy
 from lockflight.api.address import namespace_in
 from lockflight.api.common import GROUP
 from lockflight.api.environment_rules import DataClass, DataRules
@@ -67,7 +68,8 @@ def allowed_classes(rule: DataRules | None) -> tuple[DataClass, ...]:
 
 def parse_data_class(text: str) -> DataClass | None:
     """The class named by a label value, or None if there is no such class."""
-    return DataClass(text) if text in set(DataClass) else None
+    name = legacy.DATA_CLASS.apply(text)
+    return DataClass(name) if name in set(DataClass) else None
 
 
 def class_names(classes: Iterable[DataClass]) -> str:

@@ -35,6 +35,7 @@ from lockflight.policy.audit.chain import (
     genesis,
     head_of,
     identity,
+    is_among,
     key_of_rule,
     next_record,
     rule_changed,
@@ -143,7 +144,7 @@ class AuditTrail:
         """Add ``entry`` to the chain of ``stack`` unless it is there already. Raises PortError."""
         async with self._writing[stack]:
             chain = await self._chain(stack)
-            if entry.id not in chain.sealed and not chain.compared:
+            if not entry.is_among(chain.sealed) and not chain.compared:
                 await self._compare(stack, chain)
             await self._write(stack, chain, entry)
 
@@ -182,7 +183,7 @@ class AuditTrail:
 
     async def sealed(self, stack: str, uid: str, action: AuditAction, key: str = "") -> bool:
         """Whether that entry was recorded. Raises PortError."""
-        return identity(uid, action, key) in (await self._chain(stack)).sealed
+        return is_among(uid, action, key, (await self._chain(stack)).sealed)
 
     async def began(self, stack: str) -> datetime | None:
         """When the oldest record of the stack in the cluster was created. Raises PortError."""
@@ -209,7 +210,7 @@ class AuditTrail:
         return record
 
     async def _write(self, stack: str, chain: _Chain, entry: AuditEntry) -> None:
-        while entry.id not in chain.sealed:
+        while not entry.is_among(chain.sealed):
             spec = next_record(stack, chain.head, attributed(entry, self._persons), self._clock.now())
             if await self._hub.create(self._manifest(spec)) is not None:
                 chain.add(spec)

@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Condition, Tier, condition, find, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftRevert, DriftState, DriftStatus
-from lockflight.policy.changes.unauthorized import Finding, finding_of, finding_outcome, record_name
+from lockflight.policy.changes.unauthorized import Finding, finding_of, finding_outcome
 from lockflight.policy.environments.settings import drift_interval, drift_mode
 from lockflight.policy.live.manifest_comparison import Difference, Drift, drift_status
 from lockflight.policy.promotion.revert_decision import tries_may_reset
@@ -22,7 +22,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import live_objects
 from lockflight.workflow.live.own_work import work_stamp
 from lockflight.workflow.live.revert_drift import open_record, revert_drift
-from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.live.unauthorized import record_findings, stored_record_name
 from lockflight.workflow.runtime.deps import Deps, DriftCheck
 from lockflight.workflow.runtime.status import write_status
 
@@ -244,7 +244,7 @@ async def record_differences(
 def _recorded_findings(deps: Deps, environment: Environment, application: str) -> dict[Finding, str]:
     recorded: dict[Finding, str] = {}
     for number in count(1):
-        called = record_name(environment, application, number)
+        called = stored_record_name(deps, environment, application, number)
         change = deps.store.get(ChangeRequest, environment.metadata.namespace, called)
         if change is None:
             return recorded

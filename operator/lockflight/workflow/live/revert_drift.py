@@ -13,7 +13,7 @@ from lockflight.api.common import parse_duration
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftRevert, DriftStatus
 from lockflight.api.promotion import Promotion
-from lockflight.policy.changes.unauthorized import is_record_of, record_name
+from lockflight.policy.changes.unauthorized import is_record_of
 from lockflight.policy.environments.revisions import (
     helm_lock_message,
     newest_revision,
@@ -39,6 +39,7 @@ from lockflight.workflow.gather import gatherer, live_objects
 from lockflight.workflow.gather.live_objects import recorded_revisions
 from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.helm.run import apply_options, lock_cleared_message, succeeded
+from lockflight.workflow.live.unauthorized import stored_record_name
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import helm_job
 from lockflight.workflow.runtime.deps import Deps
@@ -290,7 +291,7 @@ def newest_record(deps: Deps, environment: Environment, application: str) -> Cha
     stack = environment.metadata.namespace
     number, record = 1, None
     while True:
-        change = deps.store.get(ChangeRequest, stack, record_name(environment, application, number))
+        change = deps.store.get(ChangeRequest, stack, stored_record_name(deps, environment, application, number))
         if change is None:
             break
         number, record = number + 1, change if is_record_of(change, environment, application) else record

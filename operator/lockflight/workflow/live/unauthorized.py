@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
-from lockflight.api import reasons
+from lockflight.api import legacy, reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, STACK_LABEL, Condition, condition
@@ -35,6 +35,13 @@ from lockflight.workflow.runtime.status import write_status
 _MOST_APPLICATION_CHARACTERS: Final = 40
 
 
+def stored_record_name(deps: Deps, environment: Environment, application: str, number: int) -> str:
+    """The name of a target's record. One that an earlier version opened is continued under the name that it has."""
+    name = record_name(environment, application, number)
+    names = (name, legacy.former_record_name(name))
+    return next((n for n in names if deps.store.get(ChangeRequest, environment.metadata.namespace, n)), name)
+
+
 async def record_findings(
     deps: Deps, environment: Environment, application: str, findings: Sequence[Finding], *, warn: bool = True
 ) -> None:
@@ -47,7 +54,7 @@ async def record_findings(
         return
     stack, name = environment.metadata.namespace, environment.metadata.name
     for number in itertools.count(1):
-        called = record_name(environment, application, number)
+        called = stored_record_name(deps, environment, application, number)
         record = await deps.hub.get("ChangeRequest", stack, called)
         if record is None:
             record = await deps.hub.create(
@@ -77,7 +84,7 @@ def _is_recorded(deps: Deps, environment: Environment, application: str, finding
     stack = environment.metadata.namespace
     newest = None
     for number in itertools.count(1):
-        record = deps.store.get(ChangeRequest, stack, record_name(environment, application, number))
+        record = deps.store.get(ChangeRequest, stack, stored_record_name(deps, environment, application, number))
         if record is None:
             break
         if is_record_of(record, environment, application):
