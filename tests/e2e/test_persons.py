@@ -84,7 +84,7 @@ def test_an_author_in_git_does_not_approve_under_their_login(bank: Stack) -> Non
     bank.approve(change, "alice")
 
     assert summary_after_all_entries(bank, change) == "1/2 cab"
-    assert "author" in refusal + bank.condition("lfchg", change, "Approved")["message"]
+    assert "four eyes" in refusal
 
 
 def test_whoami_needs_no_more_than_the_rights_of_a_board_member(bank: Stack) -> None:
