@@ -108,6 +108,34 @@ def test_deployments_survive_the_loss_of_the_network(stack: Stack, eu: Target, u
         assert target.deployed(namespace) == {app: "deployed"}
 
 
+def test_approvals_survive_an_outage_and_a_restart(operator: Operator, stack: Stack, eu: Target) -> None:
+    two = {**EU, "changeControl": {"normal": {"approvals": [{"role": "cab", "count": 2}]}}}
+    stack.install([ENVIRONMENTS[0], {**ENVIRONMENTS[1], "spec": two}])
+    eu.add(stack)
+    release = stack.release("1.0.0")
+    stack.wait_for_phase(f"{release}-integration", "Succeeded")
+    change = stack.change("chg-1", release, "production-eu")
+    stack.promote(release, "production-eu")
+    stack.wait_for_gate(f"{release}-production-eu", "ChangeControl", reasons.APPROVALS_MISSING)
+    seen = stack.status("lfchg", change)
+    approval = {"role": "cab", "decision": "Approved", "planDigest": seen["planDigest"]}
+    stack.append("alice", "lfchg", change, "approvals", approval)
+    eu.link.cut()
+    try:
+        operator.stop()
+        operator.start()
+        eventually(lambda: stack.status("lfchg", change)["phase"] == "Assess", "the change to notice the outage")
+        stack.append("bob", "lfchg", change, "approvals", approval)
+        eventually(lambda: len(stack.status("lfchg", change).get("observed", ())) == 2, "both approvals to be seen")
+        during = stack.status("lfchg", change)
+    finally:
+        eu.link.mend()
+    recorded = {(each["risk"], each["base"]) for each in during["observed"]}
+    assert [risk for risk, _ in recorded] == [seen["risk"]["effective"]]
+    assert (during["risk"], during.get("uncountedApprovals")) == (seen["risk"], None)
+    stack.wait_for_phase(f"{release}-production-eu", "Succeeded")
+
+
 def test_a_cluster_restored_from_a_backup_gets_no_release_until_somebody_decides(stack: Stack, eu: Target) -> None:
     stack.install(ENVIRONMENTS[:2])
     eu.add(stack)
