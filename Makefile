@@ -20,17 +20,19 @@ endif
 
 # A cluster of somebody else needs no control plane of ours, and knows neither our audit log nor pods that fail on demand.
 TESTS :=
+ONLY  :=
 ifeq ($(LOCKFLIGHT_CLUSTER),embedded)
 PROGRAMS :=
 else
 PROGRAMS := --only helm,kubectl,registry
-TESTS    := tests/unit tests/e2e -m 'not embedded'
+TESTS    := tests/e2e
+ONLY     := and not embedded
 # Workers find each other's cluster by its state folder, which a foreign one does not have.
 WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup venv demo test test-fast test-integration test-e2e test-faults test-charts soak test-gitops real-node test-real-node screenshots check docs audit sbom bench crds lock clean
+.PHONY: help setup venv demo test test-slow test-fast test-integration test-e2e test-faults test-charts soak test-gitops real-node test-real-node screenshots check docs audit sbom bench crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -49,11 +51,14 @@ demo: ## Promote a release to production on a local cluster, step by step (KEEP=
 	@$(PYTHON) tools/bootstrap.py --demo $(PROGRAMS)
 	@$(RUN) lockflight.cli.main demo $(if $(KEEP),--keep)
 
-test: setup ## Run all tests
-	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) $(ARGS)
+test: setup ## Test every gate, every policy, and the main job on a real API server
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'not slow $(ONLY)' $(ARGS)
+
+test-slow: setup ## Run the long scenarios, which `make test` leaves out
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'slow $(ONLY)' $(ARGS)
 
 test-fast: setup ## Run the tests that need no cluster, for example before a commit
-	@$(RUN) pytest $(PARALLEL) auto -m 'not cluster' $(ARGS)
+	@$(RUN) pytest $(PARALLEL) auto -m 'not cluster and not slow' $(ARGS)
 
 test-integration: setup ## Run the tests against a real API server
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) tests/integration $(ARGS)

@@ -21,6 +21,7 @@ import pytest
 from lockflight.devcluster.access import DEMO_PEOPLE
 from lockflight.devcluster.external import ClusterLike, open_cluster
 from tests import exploring
+from tests.slow import is_slow
 
 # Tests start Python programs all the time: without bytecode each of them would compile everything again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -73,7 +74,7 @@ _OWN_CLUSTERS = 2
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark tests that need a cluster, and sort the tests by group, longest groups first."""
+    """Mark tests that need a cluster or are slow, and sort the tests by group, longest groups first."""
     own = sorted({_module(item) for item in items if item.get_closest_marker("own_cluster")})
     for number, module in enumerate(own):
         _own_clusters[module] = f"own cluster {number % _OWN_CLUSTERS}"
@@ -81,6 +82,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("own_cluster") or _asks_for_cluster(item):
             item.add_marker("cluster")
+        if is_slow(_module(item)):
+            item.add_marker("slow")
         item.add_marker(pytest.mark.xdist_group(_group(item)))
         for name in _places(item):
             places.setdefault(name, len(places))

@@ -1,0 +1,35 @@
+"""Which tests are left to ``make test-slow``, besides those that have the mark ``slow`` themselves.
+
+Only whole modules are listed, so that what a module prepares is prepared once.
+"""
+
+from fnmatch import fnmatchcase
+
+SLOW = (
+    # Each of these takes releases through a running operator.
+    "tests/e2e/*",
+    # Clusters or operators of their own.
+    "tests/integration/admission/test_static.py",
+    "tests/integration/devcluster/*",
+    "tests/integration/runtime/*",
+    # Many runs of Helm or of the command.
+    "tests/integration/adapters/test_helm.py",
+    "tests/integration/adapters/test_helm_everyday.py",
+    "tests/integration/adapters/test_rendering.py",
+    "tests/integration/cli/*",
+    # The same scenario, again and again with one thing changed.
+    "tests/integration/admission/test_empty_fields.py",
+    "tests/integration/admission/test_every_rule_is_needed.py",
+    "tests/integration/admission/test_strict_clients.py",
+    "tests/workflow/test_crashes.py",
+    "tests/workflow/test_quarter.py",
+)
+"""Patterns for the paths of modules."""
+
+EXCEPT = ("tests/e2e/test_main_job.py",)
+"""Modules that stay in ``make test`` although a pattern matches."""
+
+
+def is_slow(module: str) -> bool:
+    """Whether a module, given by its path in the checkout, is left to ``make test-slow``."""
+    return module not in EXCEPT and any(fnmatchcase(module, pattern) for pattern in SLOW)
