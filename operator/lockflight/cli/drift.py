@@ -29,7 +29,7 @@ _RECORDED_WITHIN = timedelta(minutes=3)
 """The operator usually takes a second. After a restart, the environment has to wait for its turn."""
 
 
-@click.group(cls=Group, renamed={"put-back": "revert", "take-over": "accept"})
+@click.group(cls=Group)
 def drift() -> None:
     """Show drift, which is any difference from what was last promoted, and resolve it."""
 

@@ -8,6 +8,7 @@ import click
 
 from lockflight.cli.app import global_options
 from lockflight.cli.commands import EXIT_CODES, Entry, LazyGroup
+from lockflight.cli.old_forms import translate
 
 
 def _own(module: str, attribute: str, text: str) -> Entry:
@@ -90,7 +91,17 @@ ENTRIES = {
 _EPILOG = "Exit codes: " + "; ".join(f"{code} {text}" for code, text in EXIT_CODES) + "."
 
 
-@click.group(cls=LazyGroup, entries=ENTRIES, epilog=_EPILOG, context_settings={"help_option_names": ["-h", "--help"]})
+class _Root(LazyGroup):
+    """The group of all commands, which also takes the command lines of earlier versions."""
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        """Translate an old form first, except during shell completion."""
+        return super().resolve_command(ctx, args if ctx.resilient_parsing else translate(ctx, args))
+
+
+@click.group(cls=_Root, entries=ENTRIES, epilog=_EPILOG, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="lockflight", prog_name="lockflight")
 @global_options
 def cli() -> None:

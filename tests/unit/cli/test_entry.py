@@ -66,18 +66,16 @@ def test_an_unknown_command_is_invalid_usage() -> None:
 @pytest.mark.parametrize(
     ("old", "new"),
     [
-        ("promote payments-1.0.0 uat", "promote RELEASE --env ENVIRONMENT"),
-        ("plan payments-1.0.0 --to uat", "plan RELEASE --env ENVIRONMENT"),
-        ("drift show uat --application payments", "drift show [APPLICATION] --env ENVIRONMENT"),
-        ("hold payments-1.0.0 triage", "hold [RELEASE] --reason TEXT"),
+        ("promote payments-1.0.0", "promote RELEASE --env ENVIRONMENT"),
+        ("hold payments-1.0.0", "hold [RELEASE] --reason TEXT"),
         ("attest payments-1.0.0-uat load --result Passed", "attest RELEASE|PROMOTION [--step STEP]"),
-        ("emergency --incident INC-77 rollback uat", "emergency rollback --incident"),
+        ("emergency --incident INC-77 rollback --env uat", "emergency rollback --incident"),
         ("emergency deploy payments-1.0.0 uat --incident INC-77", "emergency deploy RELEASE --env ENVIRONMENT"),
-        ("delegate to --to bob --role cab --reason leave --end 2w", "delegate to USER --role ROLE"),
+        ("delegate to --role cab --reason leave --end 2w", "delegate to USER --role ROLE"),
         ("stack rights --chart ./payments", "stack rights CHART"),
-        ("change create --environment uat --title x --reason y", "Did you mean --env?"),
-        ("audit verify --root lockflight", "Did you mean --root-namespace?"),
-        ("change regularise chg-1", "Did you mean 'regularize'?"),
+        ("promote payments-1.0.0 --environment uat", "Did you mean --env?"),
+        ("audit overview --root lockflight", "Did you mean --root-namespace?"),
+        ("change regularise", "Did you mean 'regularize'?"),
     ],
 )
 def test_a_usage_error_shows_the_correct_usage(old: str, new: str) -> None:
