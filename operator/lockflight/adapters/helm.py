@@ -150,7 +150,7 @@ class HelmCli:
                 recorded = await self._storage.recorded(namespace, helm_release, revision)
             except PortError as problem:
                 return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {problem}")
-            if recorded is None or recorded.contents != contents:
+            if recorded is None or not recorded.has_contents(contents):
                 return HelmResult(HelmOutcome.FAILED, changed_revision_message(namespace, helm_release, revision))
         argv = [
             "rollback",

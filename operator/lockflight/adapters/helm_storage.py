@@ -7,7 +7,7 @@ import json
 import re
 import time
 import zlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
@@ -212,12 +212,14 @@ def _recorded(text: str, uid: str) -> Recorded:
     idle = split(*(hook.get("manifest") or "" for hook in hooks if not _ran_since(hook, began)))
     idle_objects = (*idle.objects, *idle.hooks)
     uncertain = split(*(hook.get("manifest") or "" for hook in hooks if _ran_since(hook, began) and _uncertain(hook)))
+    as_deployed = [_before_tests(hook) for hook in hooks]
     return Recorded(
         chart=str(metadata["name"]),
         chart_version=str(metadata["version"]),
         values=release.get("config") or {},
         objects=objects,
-        contents=_contents(release, uid),
+        contents=_contents(release, uid, as_deployed),
+        contents_after_tests=_contents(release, uid, hooks) if as_deployed != list(hooks) else "",
         idle_hooks=tuple(obj for obj in objects if obj in idle_objects),
         uncertain_hooks=(*uncertain.objects, *uncertain.hooks),
     )
@@ -235,11 +237,11 @@ def _ran_since(hook: Mapping[str, Any], began: str | None) -> bool:
     return bool(started and (not began or datetime.fromisoformat(started) >= datetime.fromisoformat(began)))
 
 
-def _contents(release: Mapping[str, Any], uid: str) -> str:
+def _contents(release: Mapping[str, Any], uid: str, hooks: Sequence[Mapping[str, Any]]) -> str:
     """Covers what a rollback applies. Helm changes the rest when the next revision is deployed."""
-    hooks = [[str(hook.get(key)) for key in _HOOK] for hook in map(_before_tests, release.get("hooks") or ())]
+    fields = [[str(hook.get(key)) for key in _HOOK] for hook in hooks]
     identity = [release.get("namespace"), release.get("name"), release.get("version")]
-    return canonical_digest([uid, identity, release.get("manifest") or "", hooks])
+    return canonical_digest([uid, identity, release.get("manifest") or "", fields])
 
 
 def _before_tests(hook: Mapping[str, Any]) -> Mapping[str, Any]:

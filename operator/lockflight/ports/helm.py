@@ -93,6 +93,12 @@ class Recorded:
     """The hooks and tests among ``objects`` that did not run for this revision. Live ones are from an earlier one."""
     uncertain_hooks: tuple[Mapping[str, Any], ...] = ()
     """Those that did not succeed and do not delete the object of an earlier run first. The live one may be either."""
+    contents_after_tests: str = ""
+    """What versions before 0.2.0 stored as ``contents`` if a test without a delete policy had already run."""
+
+    def has_contents(self, digest: str) -> bool:
+        """Whether the revision is the one for which this digest was stored."""
+        return digest in (self.contents, self.contents_after_tests or self.contents)
 
     @property
     def applied(self) -> tuple[Mapping[str, Any], ...]:

@@ -1,5 +1,8 @@
 """Helm's storage, in namespaces where people can write Secrets that look like revisions."""
 
+import base64
+import gzip
+import json
 from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any, cast
@@ -77,10 +80,20 @@ async def test_revisions_are_listed_again_only_for_decisions_after_changes_and_a
     assert [await lists(0.5), await lists(0.1), await lists(1), await lists(1)] == [1, 1, 1, 0]
 
 
-def test_running_a_test_does_not_change_the_digest_that_a_rollback_checks() -> None:
-    def contents(**changes: object) -> str:
-        hook = {"name": "test", "kind": "Pod", "manifest": "kind: Pod", "events": ["test"], **changes}
-        return helm_storage._contents({"name": "payments-app", "version": 1, "hooks": [hook]}, "uid")
+def with_test(**changes: object) -> Any:
+    hook = {"name": "test", "kind": "Pod", "manifest": "", "events": ["test"], **changes}
+    chart = {"metadata": {"name": "app", "version": "1.0.0"}}
+    release = {"name": "payments-app", "version": 1, "chart": chart, "hooks": [hook]}
+    packed = base64.b64encode(base64.b64encode(gzip.compress(json.dumps(release).encode())))
+    return helm_storage._recorded(packed.decode(), "uid")
 
-    assert contents(delete_policies=["before-hook-creation"], last_run={"phase": "Succeeded"}) == contents()
-    assert contents(delete_policies=["hook-succeeded"]) != contents()
+
+def test_running_a_test_does_not_change_the_digest_that_a_rollback_checks() -> None:
+    tested = with_test(delete_policies=["before-hook-creation"], last_run={"phase": "Succeeded"})
+    assert tested.has_contents(with_test().contents)
+    assert not with_test(delete_policies=["hook-succeeded"]).has_contents(with_test().contents)
+
+
+def test_a_digest_that_an_earlier_version_stored_after_the_test_still_matches() -> None:
+    tested = with_test(delete_policies=["before-hook-creation"], last_run={"phase": "Succeeded"})
+    assert tested.has_contents("sha256:1502538fe44291d290ed1231a57d52e7085315f4bd38092e983982285202ec32")

@@ -46,7 +46,8 @@ async def replace_for_rollback(run: Run, helm_release: str, revision: int) -> He
     """Make way for the objects of an earlier revision. Returns the failure, if any. Raises PortError."""
     allowed = _allowed(run, helm_release)
     recorded = await run.deps.helm.recorded(run.namespace, helm_release, revision) if allowed else None
-    if recorded is None or run.contents_of(helm_release, revision) not in ("", recorded.contents):
+    contents = run.contents_of(helm_release, revision)
+    if recorded is None or (contents and not recorded.has_contents(contents)):
         # Helm refuses a revision that is missing or was edited.
         return None
     expected = tuple(expected_objects(recorded.objects, ApprovedObjects(), (), run.namespace))
