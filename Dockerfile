@@ -1,15 +1,17 @@
 # The operator's image: Python, Helm, Lockflight; no shell is needed to run it, no root, nothing written outside mounts.
-# Build: docker build -t registry.example/lockflight:0.1.0 .
+# Build: docker build -t registry.example/lockflight:0.2.0 .
 # For a release name the bases by digest: --build-arg PYTHON_IMAGE=…@sha256:… --build-arg GO_IMAGE=…@sha256:…
 ARG PYTHON_IMAGE=docker.io/library/python:3.13-slim-bookworm
 ARG GO_IMAGE=docker.io/library/golang:1.26-bookworm
 
 # Helm and the engine that runs its actions, from the module that pins every program (tools/go.mod).
-FROM ${GO_IMAGE} AS helm
+# Go cross-compiles, so this stage needs no emulation.
+FROM --platform=$BUILDPLATFORM ${GO_IMAGE} AS helm
+ARG TARGETARCH
 WORKDIR /src/tools
 COPY tools/go.mod tools/go.sum tools/tools.go ./
 COPY tools/helm-engine helm-engine
-RUN mkdir /out && CGO_ENABLED=0 go build -mod=readonly -trimpath -ldflags="-s -w" -o /out/ \
+RUN mkdir /out && CGO_ENABLED=0 GOARCH=$TARGETARCH go build -mod=readonly -trimpath -ldflags="-s -w" -o /out/ \
     helm.sh/helm/v4/cmd/helm ./helm-engine
 
 # Lockflight and what it needs to run: every wheel is checked against the lock file, and only wheels are installed.
@@ -23,9 +25,11 @@ COPY pyproject.toml README.md LICENSE ./
 COPY operator operator
 COPY crds crds
 COPY charts charts
+COPY tools tools
 RUN pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheels .
 RUN python -m venv /opt/lockflight && /opt/lockflight/bin/pip install --no-index --find-links /wheels 'lockflight[s3]' \
     && /opt/lockflight/bin/pip uninstall --yes pip
+RUN cd /opt/lockflight/lib/python3*/site-packages/lockflight && xargs rm -r < /src/tools/image-excludes.txt
 
 FROM ${PYTHON_IMAGE}
 LABEL org.opencontainers.image.title=lockflight \

@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -67,7 +67,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -82,7 +82,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -97,7 +97,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-access-operate: 'true'
     lockflight.dev/aggregate-to-access-edit: 'true'
 rules:
@@ -129,7 +129,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -250,7 +250,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -263,7 +263,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -276,7 +276,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -289,7 +289,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -302,7 +302,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -315,7 +315,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -328,7 +328,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -341,7 +341,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -354,7 +354,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -367,7 +367,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -380,7 +380,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -393,7 +393,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -406,7 +406,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -419,7 +419,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -432,7 +432,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-viewer: 'true'
     lockflight.dev/aggregate-to-release-manager: 'true'
     lockflight.dev/aggregate-to-approver: 'true'
@@ -482,7 +482,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-release-manager: 'true'
 rules:
 - apiGroups:
@@ -519,7 +519,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -561,7 +561,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -584,7 +584,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-cab: 'true'
 rules:
 - apiGroups:
@@ -604,7 +604,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-emergency-cab: 'true'
 rules:
 - apiGroups:
@@ -624,7 +624,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-signer: 'true'
 rules:
 - apiGroups:
@@ -643,7 +643,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-attester: 'true'
     lockflight.dev/aggregate-to-waiver: 'true'
 rules:
@@ -664,7 +664,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-deputy: 'true'
 rules:
 - apiGroups:
@@ -683,7 +683,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-relay: 'true'
 rules:
 - apiGroups:
@@ -703,7 +703,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-governor: 'true'
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
@@ -729,7 +729,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
 - apiGroups:
@@ -751,7 +751,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
 - apiGroups:
@@ -779,7 +779,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-incident-manager: 'true'
 rules:
 - apiGroups:
@@ -804,7 +804,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
     lockflight.dev/aggregate-to-auditor: 'true'
 rules:
 - apiGroups:
@@ -859,7 +859,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -877,7 +877,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -896,7 +896,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -922,7 +922,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -941,7 +941,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -963,7 +963,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -981,7 +981,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -999,7 +999,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1017,7 +1017,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   selector:
     app.kubernetes.io/name: lockflight
@@ -1036,7 +1036,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
 spec:
   replicas: 1
   strategy:
@@ -1064,7 +1064,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: lockflight
-        image: lockflight/lockflight:0.1.0
+        image: lockflight/lockflight:0.2.0
         imagePullPolicy: IfNotPresent
         command:
         - python

@@ -14,6 +14,9 @@ from provision.files import digest, write_text
 from provision.images import Image
 from provision.steps import Step
 
+_EXCLUDES = "tools/image-excludes.txt"
+"""Folders of the installed package that the image does not need. The Dockerfile reads the same file."""
+
 _VENV = "opt/lockflight"
 _CERTIFICATES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 _UNNEEDED = ("__pycache__", "*-packages", "config-*", "test", "tests", "lib2to3", "idlelib", "tkinter", "_tkinter*")
@@ -67,7 +70,8 @@ class OperatorImage:
         """Return a digest of everything that the image is built from."""
         sources = [file for folder in ("operator", "crds", "charts") for file in (self._root / folder).rglob("*")]
         ours = sorted(file for file in sources if file.is_file() and "__pycache__" not in file.parts)
-        return digest(self._root / "pyproject.toml", self._root / RUNTIME_LOCK, *self._programs, Path(__file__), *ours)
+        settings = (self._root / name for name in ("pyproject.toml", RUNTIME_LOCK, _EXCLUDES))
+        return digest(*settings, *self._programs, Path(__file__), *ours)
 
     def _copy_python(self) -> Path:
         """Copy Python and its standard library, and create a virtual environment. Return its site-packages folder."""
@@ -109,6 +113,8 @@ class OperatorImage:
         step.run([*pip, "wheel", "--no-deps", "--no-build-isolation", "--wheel-dir", ours, self._root])
         offline = ["--no-index", "--find-links", wheels, "--find-links", ours, "--no-compile"]
         step.run([*pip, "install", *offline, "--target", library, "lockflight[s3]"])
+        for folder in (self._root / _EXCLUDES).read_text().split():
+            shutil.rmtree(library / "lockflight" / folder)
 
     def _copy_system(self) -> None:
         """Create the files that a Linux distribution provides, such as CA certificates and nsswitch.conf."""

@@ -24,9 +24,9 @@ import structlog
 from aiohttp import WSMsgType, web
 
 from lockflight.adapters.api_client import KubeClient, path_of
+from lockflight.adapters.pki import Authority
 from lockflight.api.cluster import agent_account
 from lockflight.api.common import GROUP
-from lockflight.devcluster.pki import Authority
 from lockflight.policy.access.kubeconfig import ClusterAccess
 from lockflight.ports.errors import PortError, UnreachableError
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import yaml
 
-from lockflight.devcluster.pki import Pair
+from lockflight.adapters.pki import Pair
 from lockflight.devcluster.state import (
     LOOPBACK,
     CommandFailedError,

@@ -15,10 +15,10 @@ from typing import Protocol
 
 import yaml
 
+from lockflight.adapters.pki import Pair, key_pem, new_key, signing_request
 from lockflight.devcluster import access, programs
 from lockflight.devcluster.access import ADMIN, Access, Person, http_status
 from lockflight.devcluster.cluster import Cluster, Progress
-from lockflight.devcluster.pki import Pair, key_pem, new_key, signing_request
 from lockflight.devcluster.state import (
     LOOPBACK,
     CommandFailedError,

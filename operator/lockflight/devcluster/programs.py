@@ -9,9 +9,9 @@ from pathlib import Path
 
 import yaml
 
+from lockflight.adapters.pki import Authority, Pair, key_pem, new_key, public_pem
 from lockflight.devcluster import access
 from lockflight.devcluster.node.plan import Link
-from lockflight.devcluster.pki import Authority, Pair, key_pem, new_key, public_pem
 from lockflight.devcluster.state import LOOPBACK, Layout, private_folder, write_private
 
 OPERATOR = "operator"
