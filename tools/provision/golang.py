@@ -80,6 +80,12 @@ class GoBuild:
         step.run(command, env=env, cwd=self._modules, on_line=progress.begins)
         step.done()
 
+    def vet(self, package: str) -> bool:
+        """Whether `go vet` finds nothing. With other flags than those of `build`, it would compile everything again."""
+        go = self.find_go()
+        command: list[str | Path] = [go, "vet", *self._flags, package]
+        return subprocess.run(command, env=self.env(go), cwd=self._modules, check=False).returncode == 0
+
     @contextmanager
     def compiling_ahead(self, packages: Sequence[str]) -> Iterator[None]:
         """Fill Go's cache while the block runs, if Go is installed. Whatever goes wrong, `build` reports it later."""
