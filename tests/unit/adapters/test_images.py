@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import json
+import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import timedelta
 from pathlib import Path
@@ -16,6 +17,7 @@ from lockflight.ports.charts import ImageError
 from tests.fakes import FakeClock
 
 DIGEST = "sha256:" + "a" * 64
+METADATA = "169.254.169.254"
 BASIC = "Basic " + base64.b64encode(b"ci:secret").decode()
 
 
@@ -147,16 +149,53 @@ async def test_a_failing_registry_is_not_contacted_again_for_a_while(
     assert await images.resolve(f"{host}/b:1") == f"{host}/b:1@{DIGEST}"
 
 
-@pytest.mark.parametrize("image", ["169.254.169.254/latest/meta-data:1", "127.0.0.1:1/app:1", "localhost:1/app:1"])
-async def test_addresses_that_no_registry_has_are_not_contacted(images: ImageRegistries, image: str) -> None:
-    with pytest.raises(ImageError, match=r"cannot be reached \((OSError|ClientConnectorDNSError)\)"):
+@pytest.fixture
+def connections(monkeypatch: pytest.MonkeyPatch, host: str) -> list[str]:
+    """Where the client tried to connect, besides the test's registry. These sockets are never connected.
+
+    No name server is asked either: names that are not listed have the address that clouds use for metadata.
+    """
+    attempted: list[str] = []
+    connect = socket.socket.connect
+
+    def only_to_registry(sock: socket.socket, address: tuple[str, int]) -> None:
+        target = f"{address[0]}:{address[1]}"
+        if target != host:
+            attempted.append(target)
+            raise ConnectionRefusedError
+        connect(sock, address)
+
+    def look_up(name: str, port: int, **_: int) -> list[tuple[object, ...]]:
+        address = {"localhost": "127.0.0.1", "registry.example": "203.0.113.1"}.get(name, METADATA)
+        return [(socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP, "", (address, port))]
+
+    monkeypatch.setattr(socket.socket, "connect", only_to_registry)
+    monkeypatch.setattr(socket, "getaddrinfo", look_up)
+    return attempted
+
+
+async def test_an_ordinary_registry_is_contacted(images: ImageRegistries, connections: list[str]) -> None:
+    """Without this, the next two tests could pass because the fixture sees nothing."""
+    with pytest.raises(ImageError, match="cannot be reached"):
+        await images.resolve("registry.example/app:1")
+    assert connections == ["203.0.113.1:443"]
+
+
+@pytest.mark.parametrize("image", [f"{METADATA}/app:1", "metadata.example/app:1", "127.0.0.1:1/a:1", "localhost:1/a:1"])
+async def test_addresses_that_no_registry_has_are_not_contacted(
+    images: ImageRegistries, connections: list[str], image: str
+) -> None:
+    with pytest.raises(ImageError, match="cannot be reached"):
         await images.resolve(image)
+    assert connections == []
 
 
-@pytest.mark.parametrize("place", ["https://169.254.169.254/latest", "http://registry.example/x", "file:///etc/passwd"])
+@pytest.mark.parametrize(
+    "place", [f"https://{METADATA}/x", "https://metadata.example/x", "http://registry.example/x", "file:///etc/passwd"]
+)
 @pytest.mark.parametrize("by", ["redirect", "challenge"])
 async def test_a_registry_cannot_send_the_operator_elsewhere(
-    images: ImageRegistries, registry: Registry, host: str, place: str, by: str
+    images: ImageRegistries, registry: Registry, host: str, connections: list[str], place: str, by: str
 ) -> None:
     async def answer(_: web.Request) -> web.StreamResponse:
         if by == "redirect":
@@ -164,8 +203,10 @@ async def test_a_registry_cannot_send_the_operator_elsewhere(
         return web.Response(status=401, headers={"WWW-Authenticate": f'Bearer realm="{place}"'})
 
     registry.answer = answer
-    with pytest.raises(ImageError, match=r"cannot be reached \((OSError|ValueError)\)"):
+    with pytest.raises(ImageError, match="cannot be reached"):
         await images.resolve(f"{host}/app:1")
+    assert len(registry.requests) == 1
+    assert connections == []
 
 
 async def test_an_invalid_image_name_is_refused(images: ImageRegistries) -> None:
