@@ -11,6 +11,7 @@ import structlog
 
 from lockflight.adapters.api_client import KubeClient, path_of
 from lockflight.api.kinds import AnyObject
+from lockflight.api.restored import server_uid
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock, Severity
 
@@ -93,7 +94,7 @@ class EventPoster:
             "kind": obj.kind,
             "namespace": obj.metadata.namespace,
             "name": obj.metadata.name,
-            "uid": obj.metadata.uid,
+            "uid": server_uid(obj.metadata),
         }
         text = message if len(message) <= _LONGEST_MESSAGE else f"{message[: _LONGEST_MESSAGE - 1]}…"
         timestamp = now.strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -26,6 +26,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME, AnyObject
+from lockflight.api.restored import server_uid
 from lockflight.api.schema import METADATA, METADATA_LIST
 from lockflight.memory import MIB
 from lockflight.memory.caches import SizedCache
@@ -70,7 +71,7 @@ class KubeCluster:
         """All objects of the kind that can be parsed, read in pages."""
         path = _object_path(kind, namespace)
         if not selector and (known := self._large_lists.get(path)) is not None:
-            versions = {(obj.metadata.uid, obj.metadata.resource_version) for obj in known}
+            versions = {(server_uid(obj.metadata), obj.metadata.resource_version) for obj in known}
             if await read_versions(self._client, path) == versions:
                 return known
             self._large_lists.pop(path, None)

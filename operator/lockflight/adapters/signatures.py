@@ -154,12 +154,11 @@ def _by_identity(bundle: str, trust: SigstoreTrust) -> Signature:
 _SECONDS = 10.0
 
 
-class SignedWebhook:
-    """Sends each checkpoint as one POST without following redirects. Any 2xx response means that it was stored."""
+class CheckpointKey:
+    """Implements the port SigningKey."""
 
-    def __init__(self, url: str, key: Path) -> None:
+    def __init__(self, key: Path) -> None:
         """``key`` is an Ed25519 private key in PEM without a password. Raises ValueError if it is not, and OSError."""
-        self._url = url
         try:
             loaded = load_pem_private_key(key.read_bytes(), password=None)
         except (ValueError, TypeError) as problem:
@@ -169,6 +168,27 @@ class SignedWebhook:
             msg = f"{key} is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519"
             raise ValueError(msg)
         self._key = loaded
+
+    def sign(self, content: bytes) -> bytes:
+        """The signature of ``content``."""
+        return self._key.sign(content)
+
+    def is_signed(self, content: bytes, signature: bytes) -> bool:
+        """Whether this key made the signature."""
+        try:
+            self._key.public_key().verify(signature, content)
+        except InvalidSignature:
+            return False
+        return True
+
+
+class SignedWebhook:
+    """Sends each checkpoint as one POST without following redirects. Any 2xx response means that it was stored."""
+
+    def __init__(self, url: str, key: Path) -> None:
+        """``key`` is an Ed25519 private key in PEM without a password. Raises ValueError if it is not, and OSError."""
+        self._url = url
+        self._key = CheckpointKey(key)
 
     async def post(self, content: Mapping[str, Any]) -> None:
         """Sign and post. Raises RefusedError, UnreachableError. The errors do not contain the URL, which may include a

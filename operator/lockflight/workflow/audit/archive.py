@@ -12,6 +12,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.kinds import LIVING
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.restored import server_uid
 from lockflight.policy.audit.archive import (
     ALL_STACKS,
     BrokenChainError,
@@ -300,7 +301,7 @@ class Pruner:
                 continue
             meta = obj.metadata
             try:
-                await self.deps.hub.remove(obj.kind, stack, meta.name, meta.uid)
+                await self.deps.hub.remove(obj.kind, stack, meta.name, server_uid(meta))
             except PortError as problem:
                 description = f"{obj.kind} {stack}/{meta.name}"
                 log.warning("could not delete a finished object", object=description, problem=str(problem))

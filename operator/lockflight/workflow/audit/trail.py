@@ -212,7 +212,7 @@ class AuditTrail:
     async def _write(self, stack: str, chain: _Chain, entry: AuditEntry) -> None:
         while not entry.is_among(chain.sealed):
             spec = next_record(stack, chain.head, attributed(entry, self._persons), self._clock.now())
-            if await self._hub.create(self._manifest(spec)) is not None:
+            if await self._hub.create(record_manifest(spec, self._root)) is not None:
                 chain.add(spec)
             else:
                 chain.add(await self._taken(stack, spec.sequence))
@@ -275,17 +275,19 @@ class AuditTrail:
             raise UnreachableError(msg) from problem
         return obj if isinstance(obj, AuditRecord) else None
 
-    def _manifest(self, spec: AuditRecordSpec) -> dict[str, Any]:
-        return {
-            "apiVersion": API_VERSION,
-            "kind": "AuditRecord",
-            "metadata": {
-                "name": record_name(spec.stack, spec.sequence),
-                "namespace": self._root,
-                "labels": {STACK_LABEL: spec.stack, ACTION_LABEL: spec.action.value},
-            },
-            "spec": spec.dump(),
-        }
+
+def record_manifest(spec: AuditRecordSpec, root: str) -> dict[str, Any]:
+    """The object for a record in the operator's namespace."""
+    return {
+        "apiVersion": API_VERSION,
+        "kind": "AuditRecord",
+        "metadata": {
+            "name": record_name(spec.stack, spec.sequence),
+            "namespace": root,
+            "labels": {STACK_LABEL: spec.stack, ACTION_LABEL: spec.action.value},
+        },
+        "spec": spec.dump(),
+    }
 
 
 async def seal_promotion(deps: Deps, obj: Promotion) -> None:
