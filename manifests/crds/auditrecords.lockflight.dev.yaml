@@ -82,6 +82,7 @@ spec:
                 - PolicyTampered
                 - Archived
                 - Imported
+                - Restored
                 - Held
                 - Released
                 - AccessGranted

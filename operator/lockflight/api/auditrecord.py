@@ -40,6 +40,7 @@ class AuditAction(StrEnum):
     POLICY_TAMPERED = "PolicyTampered"
     ARCHIVED = "Archived"
     IMPORTED = "Imported"
+    RESTORED = "Restored"
     HELD = "Held"
     RELEASED = "Released"
     ACCESS_GRANTED = "AccessGranted"

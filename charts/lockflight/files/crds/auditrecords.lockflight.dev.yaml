@@ -85,6 +85,7 @@ spec:
                 - PolicyTampered
                 - Archived
                 - Imported
+                - Restored
                 - Held
                 - Released
                 - AccessGranted
