@@ -1393,9 +1393,19 @@ spec:
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
+                    digestVersion:
+                      description: Version of the computation of digest. Absent if an older operator wrote the plan.
+                      format: int64
+                      type: integer
                     environment:
                       description: Name of the environment. For a bulk change, stack/environment.
                       maxLength: 253
+                      type: string
+                    formerDigest:
+                      description: Digest of the plan from before an upgrade of Lockflight, if the plan is another one
+                        now.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
                       type: string
                     immutable:
                       description: Objects with immutable fields that would change, according to a dry run.

@@ -740,6 +740,10 @@ spec:
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
+                  digestVersion:
+                    description: Version of the computation of digest. Absent if an older operator wrote the plan.
+                    format: int64
+                    type: integer
                   namespace:
                     description: Target namespace.
                     maxLength: 253

@@ -428,6 +428,12 @@ class ChangePlan(Schema):
 
     environment: ObjectName = Field(description="Name of the environment. For a bulk change, stack/environment.")
     digest: Digest = Field(description="Digest of the plan.")
+    digest_version: int | None = Field(
+        None, description="Version of the computation of digest. Absent if an older operator wrote the plan."
+    )
+    former_digest: Digest | None = Field(
+        None, description="Digest of the plan from before an upgrade of Lockflight, if the plan is another one now."
+    )
     summary: Annotated[str, Field(max_length=2048)] = Field("", description="Summary of the changes.")
     risk: RiskLevel | None = Field(None, description="Computed risk in this environment.")
     risk_reasons: Annotated[tuple[Annotated[str, Field(max_length=512)], ...], Field(max_length=16)] = Field(

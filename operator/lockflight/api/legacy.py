@@ -5,7 +5,7 @@ that is stored is rewritten. Entries are never removed: objects and audit record
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import Any, Final
 
@@ -159,6 +159,13 @@ def translate(path: str, data: Any) -> Any:
     """
     for steps, renamed in below(path):
         data = _at(data, steps, renamed.apply)
+    return data
+
+
+def former(path: str, data: Any) -> Any:
+    """``data``, the JSON found at ``path``, in the former spellings, over which digests were computed then."""
+    for steps, renamed in below(path):
+        data = _at(data, steps, replace(renamed, old=renamed.new, new=renamed.old).apply)
     return data
 
 

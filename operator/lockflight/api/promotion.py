@@ -204,6 +204,9 @@ class PlanStatus(Schema):
     """Exactly what would be deployed."""
 
     digest: Digest = Field(description="Digest of all fields below except secretsDigest. Approvals are bound to it.")
+    digest_version: int | None = Field(
+        None, description="Version of the computation of digest. Absent if an older operator wrote the plan."
+    )
     secrets_digest: Digest | None = Field(
         None, description="Keyed digest of the contents of Secrets. For information; approvals are not bound to it."
     )

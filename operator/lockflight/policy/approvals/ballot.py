@@ -54,6 +54,10 @@ class Objection:
         return self.text
 
 
+_BEFORE_UPGRADE = (
+    "the plan from before the upgrade of Lockflight, which differs from what would be applied now: rules or values "
+    "were edited, or this version renders the chart more exactly; read lockflight diff, and approve again"
+)
 _EXPIRED: Final = Objection(UncountedReason.EXPIRED, "approved too long ago")
 
 
@@ -116,6 +120,8 @@ class Ballot(Generic[E]):
     closes: datetime | None = None
     """When all entries expire; replaces ``valid_for``."""
     people_only: bool = True
+    plan_before_upgrade: str | None = None
+    """The plan that entries referred to before an upgrade of Lockflight, if it is another one now."""
 
     def questions(self, persons: Persons = BUILT_IN) -> Iterator[Question]:
         """The access reviews needed before counting, without those for entries that cannot count anyway."""
@@ -235,7 +241,10 @@ class Ballot(Generic[E]):
     def _decided_on(self, entry: E) -> str:
         if entry.generation is None or (not isinstance(entry, Review) and entry.plan_digest is None):
             return "no specific generation and plan"
-        return f"generation {entry.generation}" if entry.generation != self.generation else "another plan"
+        if entry.generation != self.generation:
+            return f"generation {entry.generation}"
+        is_former = not isinstance(entry, Review) and entry.plan_digest == self.plan_before_upgrade
+        return _BEFORE_UPGRADE if is_former else "another plan"
 
     def _end(self, first_seen: datetime) -> datetime | None:
         if self.closes is not None or self.valid_for is None:

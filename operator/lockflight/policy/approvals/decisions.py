@@ -35,6 +35,7 @@ from lockflight.policy.approvals.required import (
 )
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.former_digests import digest_before_upgrade
 from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
 
 DEFAULT_VALID_FOR: Final = "168h"
@@ -105,6 +106,7 @@ def change_approvals(
         first_seen={o.index: o.at for o in observations},
         valid_for=min(map(parse_duration, valid_for)),
         closes=schedule.end if schedule else None,
+        plan_before_upgrade=digest_before_upgrade(change.status.plans),
     )
 
 

@@ -41,6 +41,7 @@ from lockflight.policy.changes.emergency import (
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import review_command
+from lockflight.policy.terms.former_digests import lacks_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights
 from lockflight.policy.terms.verdicts import Verdict
@@ -287,7 +288,7 @@ def _missing_in_spec(change: ChangeRequest, *, production: bool) -> Iterator[tup
     if spec.rollback_plan is None:
         message = "spec.rollbackPlan is missing: describe how to roll back"
         yield reasons.NO_ROLLBACK_PLAN, MissingStatement(field="spec.rollbackPlan", message=message)
-    if production and not spec.states_security_impact:
+    if production and lacks_security_impact(change):
         message = f"spec.impact.security, the impact on security, is missing: {security_impact_advice(change)}"
         statement = MissingStatement(field="spec.impact.security", message=message[:MAX_MESSAGE])
         yield reasons.SECURITY_IMPACT_MISSING, statement

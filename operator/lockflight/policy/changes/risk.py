@@ -29,7 +29,8 @@ from lockflight.policy.snapshot import (
     TargetPromotions,
 )
 from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision
+from lockflight.policy.terms.former_digests import VERSION_1
+from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Plan, PlanProblem, Revision
 from lockflight.policy.terms.verdicts import Verdict
 
 RIGHTS: Final = frozenset({"Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"})
@@ -64,6 +65,8 @@ class Facts:
     """Lower environments in which this release has been rolled back."""
     immutable: tuple[ImmutableChange, ...] = ()
     """Objects that cannot be updated."""
+    digest_version: int = DIGEST_VERSION
+    """That of the plan. People approved it with the risk that this version computes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +81,11 @@ def compute_risk(facts: Facts) -> Risk:
     """Add up the points: 3 are Medium, 6 are High. The risk is always High if something cannot be rolled back."""
     if isinstance(facts.delta, str):
         return Risk(RiskLevel.HIGH, (f"it is not known what would change: {facts.delta}",))
-    factors = [*_target_factors(facts), *_delta_factors(facts.delta)]
+    difference = facts.delta
+    if facts.digest_version == VERSION_1:
+        facts = replace(facts, immutable=())
+        difference = replace(difference, workloads=(), images=(), host_access=())
+    factors = [*_target_factors(facts), *_delta_factors(difference)]
     total = sum(points for points, _ in factors)
     level = RiskLevel.HIGH if total >= HIGH_FROM else RiskLevel.MEDIUM if total >= MEDIUM_FROM else RiskLevel.LOW
     reasons = [f"+{points} {reason}" for points, reason in factors]
@@ -225,6 +232,7 @@ def target_risk(inputs: GateInput) -> Risk:
             ended=ended,
             rehearsed=inputs.snapshot.rollback_tested_in,
             immutable=inputs.snapshot.immutable,
+            digest_version=plan.digest_version if isinstance(plan, Plan) else DIGEST_VERSION,
         )
     )
 

@@ -11,7 +11,7 @@ from lockflight.api.environment import HelmRevision, TargetStatus
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.policy.snapshot import ApplicationReleases
-from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest, version_label
+from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, short_digest, version_label
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
 # `helm upgrade` copies them to the next revision, whoever runs it, and a chart can contain a Secret that looks alike.
@@ -28,18 +28,26 @@ class RevisionLedger:
     """Digest of Helm's stored record, by Helm release and number."""
     promotions: frozenset[str] = frozenset()
     """UIDs of the promotions that still exist."""
+    unrecorded: frozenset[tuple[str, str]] = frozenset()
+    """Helm release and UID of deployments by an operator that did not record revisions before it started Helm."""
 
 
 def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetStatus]) -> RevisionLedger:
     """Build the ledger from the promotions into one environment and the targets in its status."""
     plans: dict[str, dict[int, str]] = {}
     contents: dict[tuple[str, int], str] = {}
-    uids = set()
+    uids, unrecorded = set(), set()
     # The latest last: numbers are used again after a cluster was restored from a backup.
     for promotion in sorted(promotions, key=execution_order):
         uids.add(promotion.metadata.uid)
         execution = promotion.status.execution
         forward = promotion.spec.action is Action.DEPLOY and not (execution and execution.remediation)
+        is_rolling_back = not forward and promotion.status.phase is not None and promotion.status.phase.executing
+        for component in _unrecorded_components(promotion):
+            unrecorded.add((component.helm_release, promotion.metadata.uid))
+            if is_rolling_back and component.state in ("Deployed", "Failed"):
+                # The operator was stopped while it rolled back, which creates the next revision.
+                plans.setdefault(component.helm_release, {})[component.revision + 1] = ""
         for component in promotion.status.components:
             for number in component.numbers:
                 numbers = plans.setdefault(component.helm_release, {})
@@ -49,7 +57,15 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
     for target in targets:
         for row in target.revisions:
             plans.setdefault(row.helm_release, {}).setdefault(row.revision, "")
-    return RevisionLedger(plans, contents, frozenset(uids))
+    return RevisionLedger(plans, contents, frozenset(uids), frozenset(unrecorded))
+
+
+def _unrecorded_components(promotion: Promotion) -> tuple[ComponentStatus, ...]:
+    """The components of a deployment by an old operator, which recorded a revision only after Helm had finished."""
+    plan = promotion.status.plan
+    if promotion.spec.action is not Action.DEPLOY or plan is None or plan.digest_version == DIGEST_VERSION:
+        return ()
+    return tuple(component for component in promotion.status.components if not component.made)
 
 
 def without_foreign_labels(revisions: Iterable[Revision], ledger: RevisionLedger) -> tuple[Revision, ...]:
@@ -77,11 +93,12 @@ def _made_by_lockflight(revision: Revision, ledger: RevisionLedger, first: Mappi
     own_revisions = ledger.revisions.get(revision.helm_release, {})
     if revision.revision in own_revisions:
         return own_revisions[revision.revision] in ("", revision.promotion_uid)
+    key = revision.helm_release, revision.promotion_uid
+    original = first[key] == revision.revision
     if revision.promotion_uid in ledger.promotions:
-        return False
+        return original and key in ledger.unrecorded
     # Its promotion was deleted. Copied labels appear after the original, and revisions newer than the recorded ones are
     # not Lockflight's, except for a pending one left by an operator that crashed before recording it.
-    original = first[revision.helm_release, revision.promotion_uid] == revision.revision
     return original and (not own_revisions or revision.revision < max(own_revisions) or revision.status.pending)
 
 

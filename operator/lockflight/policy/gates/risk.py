@@ -12,6 +12,7 @@ from lockflight.policy.changes.risk import (
     target_risk,
 )
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.former_digests import lacks_security_impact
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
@@ -22,7 +23,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     change = inputs.snapshot.change
     if inputs.effective.spec.change_control is None or change is None:
         return not_applicable("applies only to changes")
-    if inputs.effective.spec.tier is Tier.PRODUCTION and not change.spec.states_security_impact:
+    if inputs.effective.spec.tier is Tier.PRODUCTION and lacks_security_impact(change):
         return waiting(
             reasons.SECURITY_IMPACT_MISSING,
             f"change {change.metadata.name} does not state its impact on security: {security_impact_advice(change)}",

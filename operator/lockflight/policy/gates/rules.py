@@ -1,7 +1,7 @@
 """Gate Rules: the environment is as strict as its tier requires, and its rules are approved where required."""
 
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Final
@@ -16,6 +16,7 @@ from lockflight.policy.approvals.decisions import how_to_approve, rule_approvals
 from lockflight.policy.approvals.required import Count, RuleObject, required_rule_approvals, rules_needing_approval
 from lockflight.policy.audit.chain import json_differences, rule_spec_as_written
 from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
+from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 
@@ -108,15 +109,25 @@ def rule_digest(rule: RuleObject, promotes_from: Sequence[str] | None = None) ->
 
     For a stack's environment it includes the upstream environments, which change when others are added or deleted.
     """
-    written = rule_spec_as_written(rule)
     if promotes_from is None:
-        return canonical_digest(written)
-    return canonical_digest({"spec": written, "promotesFrom": list(promotes_from)})
+        return _digest_in_use(rule, rule_spec_as_written(rule), lambda spec: spec)
+    upstream = list(promotes_from)
+    return _digest_in_use(rule, rule_spec_as_written(rule), lambda spec: {"spec": spec, "promotesFrom": upstream})
 
 
 def baseline_digest(baseline: Environment, identities: Identities) -> str:
     """The digest that approvals of a baseline refer to. They also approve the chart's values ``identities``."""
-    return canonical_digest(_approved_content(baseline, identities))
+    return _digest_in_use(baseline, _approved_content(baseline, identities), lambda spec: spec)
+
+
+def _digest_in_use(rule: RuleObject, spec: dict[str, Any], content: Callable[[dict[str, Any]], object]) -> str:
+    """The digest of ``content(spec)``; in the former spellings if the first decision on this version refers to that."""
+    current = canonical_digest(content(spec))
+    decided = [entry.plan_digest for entry in rule.status.approvals if entry.generation == rule.metadata.generation]
+    if not decided or decided[0] == current:
+        return current
+    former = canonical_digest(content(former_digests.rule_spec(rule.kind, spec)))
+    return next((digest for digest in decided if digest in (current, former)), None) or current
 
 
 def _approved_content(rule: RuleObject | StandardChange, identities: Identities) -> dict[str, Any]:

@@ -7,6 +7,7 @@ field of the manifest; a dry run by the API server then rules out different nota
 import base64
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from dataclasses import field as dataclass_field
 from functools import partial
 from typing import Any, Final
 
@@ -33,6 +34,7 @@ from lockflight.policy.live.facts import (
 from lockflight.policy.live.ignored import ABSENT, Pair, changes_what_runs, is_ignored
 from lockflight.policy.live.rollouts import may_be_outdated
 from lockflight.policy.terms.digests import IgnoredFields, canonical_digest, child_path, to_pointer
+from lockflight.policy.terms.former_digests import drift_description
 from lockflight.policy.terms.numbers import is_same_number
 from lockflight.policy.terms.plan import Ref
 
@@ -73,6 +75,8 @@ class Difference:
     """The pod in which it was found; ``ref`` is its owner."""
     by: str = ""
     """The person who made the change, if known."""
+    former_what: str = dataclass_field(default="", compare=False, repr=False)
+    """``what`` as digests of version 1 have it; empty if that is the same."""
 
     def __str__(self) -> str:
         return f"{self.ref}{f' {self.path}' if self.path else ''} {self.what}{self._describe_writer}"
@@ -109,6 +113,7 @@ def differences(
             manager_of(live, path),
             _readable(path, desired if now is ABSENT else live),
             pod,
+            former_what=drift_description(ref.kind, path, before, now, ABSENT),
         )
 
 
@@ -349,14 +354,22 @@ class Drift:
 
 
 def drift_of(
-    differences: Sequence[Difference], namespace: str, revisions: str, unfinished: Sequence[str] = ()
+    differences: Sequence[Difference],
+    namespace: str,
+    revisions: str,
+    unfinished: Sequence[str] = (),
+    stored: str | None = None,
 ) -> Drift:
-    """Sort the differences and compute their digest."""
+    """Sort the differences and compute their digest. That is ``stored`` if version 1 computes it for them."""
     rows = tuple(sorted(differences, key=lambda f: (f.ref.kind, f.ref.qualified_name, f.path)))
-    digest = ""
-    if rows:
-        listed = [[f.ref.api_version, f.ref.kind, f.ref.qualified_name, f.path, f.what, f.value] for f in rows]
-        digest = canonical_digest({"namespace": namespace, "revisions": revisions, "drift": listed})
+
+    def digest_with(what: Callable[[Difference], str]) -> str:
+        listed = [[f.ref.api_version, f.ref.kind, f.ref.qualified_name, f.path, what(f), f.value] for f in rows]
+        return canonical_digest({"namespace": namespace, "revisions": revisions, "drift": listed})
+
+    digest = digest_with(lambda f: f.what) if rows else ""
+    if rows and stored and stored != digest and stored == digest_with(lambda f: f.former_what or f.what):
+        digest = stored
     return Drift(rows, digest, revisions, tuple(unfinished), len(rows))
 
 

@@ -51,19 +51,22 @@ def release_digest(release: Release, chart_digests: Mapping[str, str]) -> str:
 
     Raises ValueError where values cannot be written as canonical JSON, KeyError where a chart is not resolved.
     """
-    return canonical_digest(
-        {
-            "components": [
-                {"name": part.name, "chart": chart_digests[part.name], "values": part.values or {}}
-                for part in release.spec.parts()
-            ],
-            "environments": {name: values.dump() for name, values in sorted((release.spec.environments or {}).items())},
-            # Absent where there are none, so that such a release has the digest that it always had.
-            **({"steps": steps} if (steps := _steps(release)) else {}),
-            **({"data": data} if (data := _data(release)) else {}),
-            **({"replace": sorted(release.spec.replace)} if release.spec.replace else {}),
-        }
-    )
+    return canonical_digest(release_content(release, chart_digests))
+
+
+def release_content(release: Release, chart_digests: Mapping[str, str]) -> dict[str, Any]:
+    """What the digest of a release covers."""
+    return {
+        "components": [
+            {"name": part.name, "chart": chart_digests[part.name], "values": part.values or {}}
+            for part in release.spec.parts()
+        ],
+        "environments": {name: values.dump() for name, values in sorted((release.spec.environments or {}).items())},
+        # Absent where there are none, so that such a release has the digest that it always had.
+        **({"steps": steps} if (steps := _steps(release)) else {}),
+        **({"data": data} if (data := _data(release)) else {}),
+        **({"replace": sorted(release.spec.replace)} if release.spec.replace else {}),
+    }
 
 
 def _steps(release: Release) -> list[Any]:

@@ -215,6 +215,10 @@ class RemovedHelmRelease:
     plan: str = ""
 
 
+DIGEST_VERSION: Final = 2
+"""The version of today's computation of plan digests. Before you change that, see ``former_digests``."""
+
+
 @dataclass(frozen=True, slots=True)
 class Plan:
     """Exactly what would be applied to a target, with its digest."""
@@ -232,6 +236,7 @@ class Plan:
     """Images that are applied by their tag, because their digest could not be found out, and why."""
     removes: tuple[RemovedHelmRelease, ...] = ()
     """For action Remove: the Helm releases to uninstall. All other fields are empty then."""
+    digest_version: int = DIGEST_VERSION
 
     @property
     def irreversible(self) -> tuple[str, ...]:

@@ -49,6 +49,8 @@ from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for
 from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
 from lockflight.policy.promotion.obstacles import check_authorized
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms import former_digests
+from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest, stored_in_change, with_version
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlannedComponent, PlanProblem, Revision
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.ports.errors import PortError
@@ -60,6 +62,7 @@ from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
 from lockflight.workflow.gather.snapshot import changes_with_debts, possible_rehearsals
 from lockflight.workflow.plans.immutable import find_immutable_changes
+from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of
 from lockflight.workflow.plans.rendering import redact, render
 from lockflight.workflow.runtime.caches import Planned
@@ -107,11 +110,15 @@ async def assess(
     ignored_promotions: Collection[str] = (),
     *,
     removes: bool = False,
+    stored: StoredDigest | None = None,
 ) -> Assessment | PlanProblem:
-    """Assess one environment. ``ignored_promotions`` are UIDs of promotions to leave out of the failure history."""
+    """Assess one environment. ``ignored_promotions`` are UIDs of promotions to leave out of the failure history.
+
+    The plan keeps the digest ``stored`` if that is still its digest by an earlier computation.
+    """
     assessed = await asyncio.gather(
         *(
-            _assess_target(deps, release, e, effective, ignored_promotions, removes=removes)
+            _assess_target(deps, release, e, effective, ignored_promotions, removes=removes, stored=stored)
             for e in environment.by_cluster()
         )
     )
@@ -179,6 +186,7 @@ async def _assess_target(
     ignored_promotions: Collection[str],
     *,
     removes: bool,
+    stored: StoredDigest | None,
 ) -> Assessment | PlanProblem:
     stack, application = environment.metadata.namespace, release.spec.application
     namespace, tier = environment.target_namespace(application), environment.spec.tier
@@ -193,6 +201,8 @@ async def _assess_target(
             planned = planned_removal(deps, release, environment, effective, revisions)
     except PortError as problem:
         return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
+    if isinstance(planned, Planned) and not environment.cluster:
+        planned = await with_kept_digest(deps, planned, release, effective, stored)
     if isinstance(planned, PlanProblem):
         return planned
     difference = await _compare_with_running(deps, release, planned.plan, revisions)
@@ -204,6 +214,7 @@ async def _assess_target(
     immutable = await find_immutable_changes(deps, release, planned, running_revisions, fresh=False)
     facts = Facts(
         immutable=immutable,
+        digest_version=planned.plan.digest_version,
         tier=tier,
         delta=difference,
         irreversible=planned.plan.irreversible,
@@ -502,12 +513,20 @@ def activity_plans(
     """The plan for each environment, and the problems."""
     names = change.spec.environments
     missing = [name for name in names if name not in effective_environments]
-    rows = [
-        policy.activity_plan(change, activity, effective_environments[n], rules_of(effective_environments[n]))
-        for n in names
-        if n in effective_environments
-    ]
+    rows = [_activity_plan(change, activity, effective_environments[n]) for n in names if n in effective_environments]
     return tuple(rows), tuple(f"environment {n} does not exist in {change.metadata.namespace}" for n in missing)
+
+
+def _activity_plan(change: ChangeRequest, activity: Activity, effective: EffectiveEnvironment) -> ChangePlan:
+    """The plan for one environment, with the stored digest if that is still its digest by an earlier computation."""
+    rules = rules_of(effective)
+    plan = policy.activity_plan(change, activity, effective, rules)
+    stored, former_rules = stored_in_change(change, effective.name), former_digests.rules(rules)
+    if stored is not None and stored.needs_check(plan.digest) and former_rules is not None:
+        former = policy.activity_plan(change, activity, effective, former_rules)
+        if former.digest == stored.digest:
+            return with_version(change, former, VERSION_1)
+    return with_version(change, plan)
 
 
 async def activity_verdict(deps: Deps, change: ChangeRequest, targets: Sequence[Snapshot], now: datetime) -> Verdict:

@@ -19,6 +19,7 @@ from lockflight.policy.changes.bulk import BulkTarget, schedule_conflicts
 from lockflight.policy.changes.override import freezes_to_override
 from lockflight.policy.promotion.change_decision import ChangeInputs, decide_change
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.former_digests import stored_in_change
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change.assess import Assessment
@@ -134,7 +135,8 @@ async def _assess_targets(
         name, release, environment, effective = row.target.name, row.release, row.environment, row.effective
         if release is None or environment is None or effective is None or name in finished_environments:
             return None
-        assessment = await assess_target(deps, release, environment, effective, own_promotions)
+        stored = stored_in_change(bulk_change, name)
+        assessment = await assess_target(deps, release, environment, effective, own_promotions, stored=stored)
         return replace(assessment, environment=name) if isinstance(assessment, Assessment) else assessment
 
     rows = tuple(targets)

@@ -33,6 +33,7 @@ from lockflight.policy.environments.settings import lower_environments_not_passe
 from lockflight.policy.promotion.change_decision import ChangeInputs
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import change_digest
+from lockflight.policy.terms.former_digests import stored_in_change, with_version
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 from lockflight.workflow.change import assess as activities
@@ -336,7 +337,15 @@ async def _assess_environments(
     removes = change.spec.removes
     assessments = await asyncio.gather(
         *(
-            assess_target(deps, release, environments[n], effective_environments[n], own_promotions, removes=removes)
+            assess_target(
+                deps,
+                release,
+                environments[n],
+                effective_environments[n],
+                own_promotions,
+                removes=removes,
+                stored=stored_in_change(change, n),
+            )
             for n in names
         )
     )
@@ -389,6 +398,7 @@ def _environments_being_removed(change: ChangeRequest, promotions: Iterable[Prom
 def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessment, *, controlled: bool) -> ChangePlan:
     """The plan of one environment. Once the change is in use there, base and risk are kept."""
     row = ChangePlan(environment=assessment.environment, digest=assessment.plan.digest, summary=assessment.summary)
+    row = with_version(change, row, assessment.plan.digest_version)
     before = next((plan for plan in change.status.plans if plan.environment == assessment.environment), None)
     if before is not None and assessment.environment in used_environments(change) and not change.spec.removes:
         kept_fields = {"base": before.base, "risk": before.risk, "risk_reasons": before.risk_reasons}

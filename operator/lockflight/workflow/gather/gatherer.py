@@ -37,6 +37,7 @@ from lockflight.policy.environments.waves import (
 from lockflight.policy.gates import applies, may_read_secrets
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.former_digests import stored_for_promotion
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
@@ -59,6 +60,7 @@ from lockflight.workflow.gather.snapshot import (
     releases_in_production,
 )
 from lockflight.workflow.plans.immutable import find_immutable_changes
+from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, plan_for, plan_from_history, planned_removal
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -396,6 +398,9 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
         plan = planned_removal(deps, release, environment, effective, revisions)
     elif isinstance(plan, PlanProblem) and plan.reason in CHART_UNAVAILABLE and _is_rollback(snapshot.promotion):
         plan = await _plan_from_helm_history(deps, snapshot, release, environment, effective) or plan
+    if isinstance(plan, Planned) and not environment.cluster:
+        stored = stored_for_promotion(snapshot.promotion, snapshot.change)
+        plan = await with_kept_digest(deps, plan, release, effective, stored)
     if isinstance(plan, PlanProblem):
         return Gathered(replace(snapshot, plan=plan))
     data_labels = await read_data_classes(deps, target, plan.plan, fresh=read_again)

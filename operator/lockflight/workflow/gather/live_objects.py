@@ -165,8 +165,10 @@ async def compare_target(
         *base.missing,
         *(r.helm_release for r in (*base.foreign, *(revision for revision, _ in base.older))),
     )
+    reported = environment.drift_of(application)
+    stored = reported.digest if reported is not None else None
     return replace(
-        drift_of(differences, namespace, revisions_fingerprint(revisions), base.unfinished),
+        drift_of(differences, namespace, revisions_fingerprint(revisions), base.unfinished, stored),
         to_roll_back=to_roll_back,
         to_reinstall=to_reinstall,
     )

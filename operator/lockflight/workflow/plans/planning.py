@@ -23,6 +23,7 @@ from lockflight.policy.plans.renderings import Renderings
 from lockflight.policy.plans.stand_ins import StandIns, mask_stand_ins
 from lockflight.policy.plans.values import MergedValues, ValuesSourceError, merge_layers
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.digests import canonical_digest, release_digest
 from lockflight.policy.terms.plan import DataUse, PlannedComponent, PlanProblem, Revision, short_digest
 from lockflight.ports.charts import ChartError, PulledChart
@@ -50,6 +51,7 @@ CHART_UNAVAILABLE: Final = (
     reasons.REGISTRY_REFUSED,
     reasons.CACHE_FULL,
 )
+_RELEASE_DIGESTS: Final = (release_digest, former_digests.release_digest)
 
 
 async def plan_for(
@@ -320,7 +322,7 @@ def _resolved_chart_digests(release: Release) -> dict[str, str]:
         if part.name not in digests or part.chart.digest not in (None, digests[part.name]):
             msg = f"release {release.metadata.name}: status does not match spec for component {part.name}"
             raise _ProblemError(PlanProblem(reasons.RELEASE_TAMPERED, msg, final=True))
-    if release_digest(release, digests) != release.status.digest:
+    if not any(digest(release, digests) == release.status.digest for digest in _RELEASE_DIGESTS):
         msg = f"release {release.metadata.name}: status.digest does not match its content"
         raise _ProblemError(PlanProblem(reasons.RELEASE_TAMPERED, msg, final=True))
     return digests

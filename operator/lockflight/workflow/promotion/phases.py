@@ -197,6 +197,7 @@ def plan_status(plan: Plan) -> PlanStatus:
     """The plan in the form in which status shows it."""
     return PlanStatus(
         digest=plan.digest,
+        digest_version=plan.digest_version,
         secrets_digest=plan.secrets_digest or None,
         namespace=plan.namespace,
         components=tuple(

@@ -62,6 +62,8 @@ class Planned:
     images: PlannedImages = field(default_factory=PlannedImages)
     immutable_checks: dict[str, ImmutableCheck] = field(default_factory=dict, compare=False)
     """By component: the last check, kept for as long as the plan."""
+    former_digests: dict[int, str | None] = field(default_factory=dict, compare=False)
+    """By version: the digest that an earlier computation gives, once somebody has asked for it."""
 
 
 def helm_job(

@@ -1,0 +1,68 @@
+"""Keep the digest of a plan that an earlier version of Lockflight made, if it is still the same plan."""
+
+from dataclasses import replace
+
+from lockflight.api import reasons
+from lockflight.api.release import Release
+from lockflight.policy.plans.cluster_scoped import defined_apis
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms import former_digests
+from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest
+from lockflight.policy.terms.plan import PlannedComponent, PlanProblem
+from lockflight.ports.charts import ChartError
+from lockflight.ports.errors import PortError
+from lockflight.ports.helm import RenderError
+from lockflight.workflow.plans.planning import render_job, requires_of, rules_of
+from lockflight.workflow.plans.rendering import render_all
+from lockflight.workflow.runtime.caches import Planned
+from lockflight.workflow.runtime.deps import Deps
+
+
+async def with_kept_digest(
+    deps: Deps, planned: Planned, release: Release, effective: EffectiveEnvironment, stored: StoredDigest | None
+) -> Planned | PlanProblem:
+    """The plan with the ``stored`` digest if version 1 computes that for it; otherwise unchanged."""
+    if stored is None or not stored.needs_check(planned.plan.digest):
+        return planned
+    if VERSION_1 not in planned.former_digests:
+        try:
+            planned.former_digests[VERSION_1] = await _digest_of_version_1(deps, planned, release, effective)
+        except (RenderError, ChartError, PortError):
+            # Helm got the values from Secrets, so its message is not shown.
+            message = (
+                "the plan from before the upgrade of Lockflight cannot be checked, because a chart does not render: "
+                "if that lasts, check the values from Secrets, or create another change"
+            )
+            return PlanProblem(reasons.CANNOT_EVALUATE, message)
+    if planned.former_digests[VERSION_1] != stored.digest:
+        return planned
+    return replace(planned, plan=replace(planned.plan, digest=stored.digest, digest_version=VERSION_1))
+
+
+async def _digest_of_version_1(
+    deps: Deps, planned: Planned, release: Release, effective: EffectiveEnvironment
+) -> str | None:
+    """None if version 1 could not have made this plan."""
+    plan, rules = planned.plan, former_digests.rules(rules_of(effective))
+    if rules is None or release.spec.replace:
+        return None
+    stack, application = release.metadata.namespace, release.spec.application
+    target = (stack, effective.name, effective.spec.tier.value, application, plan.namespace)
+    if plan.removes:
+        return former_digests.removal_digest(plan, target=target, former_rules=rules)
+    if not planned.charts:
+        return None
+    components: list[PlannedComponent] = []
+    apis: frozenset[str] = frozenset()
+    async with deps.working_on(plan.namespace):
+        for part, current in zip(release.spec.parts(), plan.components, strict=True):
+            job = render_job(release, part, planned.charts[part.name], planned.values[part.name], plan.namespace, apis)
+            rendered = await render_all(deps, job)
+            apis |= defined_apis(rendered.objects)
+            component = former_digests.component(current, rendered.install, rendered.upgrade[0])
+            if component is None:
+                return None
+            components.append(component)
+    return former_digests.plan_digest(
+        plan, components, target=target, former_rules=rules, requires=requires_of(release)
+    )

@@ -1,0 +1,1 @@
+"""Decisions that released versions stored, to check that they outlast an upgrade."""
