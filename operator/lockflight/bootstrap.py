@@ -25,7 +25,7 @@ from lockflight.adapters.notify import Messenger
 from lockflight.adapters.routing import AnyHelm, AnyTarget
 from lockflight.adapters.signatures import SignatureVerifier, SignedWebhook
 from lockflight.adapters.tunnel import Tunnels, may_connect
-from lockflight.admission.shipped import installed
+from lockflight.admission.shipped import earlier_target_policies, installed
 from lockflight.admission.writers import Guard
 from lockflight.api import reasons
 from lockflight.api.common import Tier
@@ -190,6 +190,9 @@ async def operator(
                     installed, guard=settings.guard, root=settings.root_namespace, identities=settings.identities
                 ),
                 target_policies=partial(installed, guard=settings.guard, root=settings.root_namespace, hub=False),
+                earlier_target_policies=partial(
+                    earlier_target_policies, guard=settings.guard, root=settings.root_namespace
+                ),
                 notification_hosts=settings.notification_hosts,
                 page_address=settings.page_address,
                 persons=persons,

@@ -1,15 +1,19 @@
 """Environments that deploy to another cluster, and what happens while that does not answer."""
 
 import asyncio
+from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 from typing import Any
 
 import pytest
 
+from lockflight.admission.shipped import earlier_target_policies, installed
 from lockflight.api import reasons
 from lockflight.api.common import API_VERSION
 from lockflight.workflow.gather.ladder import read_cluster_rbac
 from tests.fakes import FakeAdmission, OtherCluster
+from tests.fakes.admission import ACCOUNT
 from tests.kubeconfigs import kubeconfig, text
 from tests.waiting import MAX_WAIT
 from tests.workflow.test_access import DEVELOPERS
@@ -251,6 +255,42 @@ async def test_the_guard_of_the_other_cluster_is_tested_before_helm(fake: FakeWo
     await fake.advance(minutes=1)
     assert condition(fake, "Guarded")["status"] == "False"
     assert "a forged ConfigMap in prod/payments-production was let through" in condition(fake, "Guarded")["message"]
+
+
+@pytest.mark.parametrize("version", range(len(earlier_target_policies(ACCOUNT))))
+async def test_a_cluster_that_is_not_upgraded_yet_gets_releases(fake: FakeWorld, version: int) -> None:
+    prod = await _with_policies(fake, earlier_target_policies(ACCOUNT)[version])
+    promotion = await approved(fake)
+    await fake.advance(seconds=10)
+    assert await fake.phase(promotion) == "Succeeded"
+    assert condition(fake, "Guarded")["status"] == "True"
+    assert "upgrade the chart lockflight-target" in condition(fake, "Guarded")["message"]
+
+    prod.admission.objects = list(installed(ACCOUNT, hub=False))
+    await fake.advance(minutes=2)
+    assert condition(fake, "Guarded")["message"] == "the admission policies are unchanged and enforced"
+
+
+async def test_policies_of_an_earlier_version_count_only_if_they_are_complete(fake: FakeWorld) -> None:
+    earlier = earlier_target_policies(ACCOUNT)[0]
+    await _with_policies(fake, [obj for obj in earlier if obj["metadata"]["name"] != "lockflight-deployer"])
+    promotion = await approved(fake)
+    await fake.advance(seconds=10)
+    assert fake.helm.calls == []
+    assert await fake.gate(promotion, "Admission") == reasons.POLICIES_NOT_ENFORCED
+
+
+async def _with_policies(fake: FakeWorld, policies: Any) -> OtherCluster:
+    """Production in a cluster with these policies, under an operator that compares them with the shipped ones."""
+    deps = fake.process.deps
+    deps.options = replace(
+        deps.options, target_policies=partial(installed, hub=False), earlier_target_policies=earlier_target_policies
+    )
+    prod = await connect(fake)
+    prod.admission.objects = list(policies)
+    await production(fake)
+    await fake.advance(minutes=2)
+    return prod
 
 
 async def test_the_policies_of_a_removed_cluster_are_dropped(fake: FakeWorld) -> None:

@@ -214,6 +214,21 @@ def installed(
     return tuple(_objects(text.replace(OPERATOR, account) for text in texts))
 
 
+@cache
+def earlier_target_policies(
+    account: str, guard: str = "{}", root: str = "lockflight-system"
+) -> tuple[tuple[Mapping[str, Any], ...], ...]:
+    """What each released version of the chart lockflight-target installs, with the same arguments as ``installed``.
+
+    Target clusters are upgraded after the operator, so these count, too. When a policy in ON_TARGETS changes, add the
+    released files to the folder ``earlier``; remove a version from there if its policies must no longer be trusted.
+    """
+    guarding = Guard.model_validate_json(guard)
+    bindings = [obj for obj in installed(account, guard, root, hub=False) if "matchResources" in obj["spec"]]
+    texts = (path.read_text(encoding="utf-8") for path in sorted(Path(__file__).with_name("earlier").glob("*.yaml")))
+    return tuple((*_objects([resolve(text, guarding, root).replace(OPERATOR, account)]), *bindings) for text in texts)
+
+
 def _objects(texts: Iterable[str]) -> Iterable[Mapping[str, Any]]:
     for text in texts:
         yield from (obj for obj in yaml.load_all(text, yaml.CSafeLoader) if obj)

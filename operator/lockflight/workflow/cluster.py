@@ -129,11 +129,12 @@ def _guarded_condition(deps: Deps, cluster: Cluster) -> Condition | None:
         return None
     failed = result.problems or result.unknown
     reason = reasons.POLICIES_NOT_ENFORCED if result.problems else reasons.CANNOT_EVALUATE
+    advice = ", but from an earlier version: upgrade the chart lockflight-target there" if result.outdated else ""
     return condition(
         reasons.GUARDED,
         not failed,
         reason if failed else reasons.POLICIES_ENFORCED,
-        "; ".join(failed) or "the admission policies are unchanged and enforced",
+        "; ".join(failed) or f"the admission policies are unchanged and enforced{advice}",
         generation=cluster.metadata.generation,
         now=deps.clock.now(),
     )

@@ -61,6 +61,8 @@ class AdmissionStatus:
     """Checks that could not be run."""
     other_mutators: tuple[str, ...] = ()
     """Other policies and webhooks that may modify Lockflight's objects."""
+    outdated: bool = False
+    """Whether a target cluster has the unmodified policies of an earlier version."""
 
 
 def spec_digest(spec: Mapping[str, Any]) -> str:

@@ -87,7 +87,7 @@ def _is_enforced(namespace: TargetNamespace) -> bool:
 
 
 async def _compare(deps: Deps, cluster: str) -> AdmissionStatus:
-    """Compare the policies of the cluster with the shipped ones."""
+    """Compare the policies of the cluster with the shipped ones, of this or an earlier version."""
     try:
         admission = deps.clusters.admission(cluster)
         account, registered = await asyncio.gather(admission.account(), admission.registered())
@@ -95,6 +95,11 @@ async def _compare(deps: Deps, cluster: str) -> AdmissionStatus:
         return AdmissionStatus(unknown=(f"the policies of cluster {cluster} could not be compared: {problem}",))
     shipped = policy_digests(deps.options.target_policies(account), stamps=registered.stamps)
     comparison = compare_policies(shipped, registered.objects)
+    for policies in deps.options.earlier_target_policies(account) if comparison.differences else ():
+        # Only a whole version counts: a mix was never tested.
+        earlier = compare_policies(policy_digests(policies, stamps=registered.stamps), registered.objects)
+        if not earlier.differences:
+            return AdmissionStatus(other_mutators=earlier.other_mutators, outdated=True)
     return AdmissionStatus(
         problems=tuple(f"in cluster {cluster}, {difference}" for difference in comparison.differences),
         other_mutators=comparison.other_mutators,
@@ -122,4 +127,5 @@ def joined(*results: AdmissionStatus) -> AdmissionStatus:
         problems=tuple(text for each in results for text in each.problems),
         unknown=tuple(text for each in results for text in each.unknown),
         other_mutators=tuple(dict.fromkeys(text for each in results for text in each.other_mutators)),
+        outdated=any(each.outdated for each in results),
     )

@@ -89,7 +89,7 @@ class SelfTestResults:
     """Limits the forged requests that no promotion waits for."""
 
 
-def _no_policies(_: str) -> Iterable[Mapping[str, Any]]:
+def _no_policies(_: str) -> tuple[()]:
     return ()
 
 
@@ -120,6 +120,8 @@ class Options:
     """Where people open the web pages, for links in notifications."""
     persons: Persons = BUILT_IN
     """How names are attributed to persons."""
+    earlier_target_policies: Callable[[str], Iterable[Iterable[Mapping[str, Any]]]] = _no_policies
+    """``target_policies`` of each earlier version, which a target cluster has until it is upgraded."""
 
     @property
     def own(self) -> frozenset[str]:
