@@ -7,6 +7,8 @@ image:
   tag: ""
   # sha256:…; takes precedence over the tag. Use a digest in production.
   digest: ""
+  # An upgrade that keeps the image is refused. If the image was already right, the message says what to set here.
+  builtFor: ""
   pullPolicy: IfNotPresent
 
 imagePullSecrets: []

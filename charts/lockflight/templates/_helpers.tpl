@@ -22,3 +22,28 @@ lockflight-secrets-digest
 - {{ ($text | toString | fromYaml).spec.names.plural }}
 {{- end }}
 {{- end }}
+
+{{/* Identifies what the operator's image has to match: the chart's version, CRDs, and policies. */}}
+{{- define "lockflight.contents" -}}
+{{- $digests := list .Chart.AppVersion }}
+{{- range $path, $_ := .Files.Glob "files/**" }}{{ $digests = append $digests ($.Files.Get $path | sha256sum) }}{{ end }}
+{{- join " " $digests | sha256sum | trunc 12 | print "sha256-" }}
+{{- end }}
+
+{{/* Not empty if this upgrade changes these contents, but not the image. Only Helm with access to the cluster can tell. */}}
+{{- define "lockflight.keepsImage" -}}
+{{- with lookup "apps/v1" "Deployment" .Release.Namespace "lockflight" }}
+{{- $known := list (dig "metadata" "annotations" "lockflight.dev/chart-contents" "" .) $.Values.image.builtFor }}
+{{- $image := (first .spec.template.spec.containers).image }}
+{{- if and (eq $image (include "lockflight.image" $)) (not (has (include "lockflight.contents" $) $known)) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Fails if the kept image is certainly the old one. A tag such as latest may have moved, so NOTES.txt only warns. */}}
+{{- define "lockflight.checkImage" -}}
+{{- $tag := trimPrefix "v" .Values.image.tag }}
+{{- $otherVersion := and (regexMatch `^\d+\.\d+\.\d+$` $tag) (ne $tag .Chart.AppVersion) }}
+{{- if and (or .Values.image.digest $otherVersion) (include "lockflight.keepsImage" .) }}
+{{- fail (printf "this upgrade would keep the image %s under the CRDs and policies of another version: add --set image.digest=DIGEST with the new image. If that already is the new image, add --set image.builtFor=%s" (include "lockflight.image" .) (include "lockflight.contents" .)) }}
+{{- end }}
+{{- end }}

@@ -6,6 +6,11 @@ metadata:
   name: lockflight
   namespace: {{ .Release.Namespace }}
   labels: {{- include "lockflight.labels" . | nindent 4 }}
+  {{- if lookup "v1" "Namespace" "" "kube-system" }}
+  {{- include "lockflight.checkImage" . }}
+  annotations:
+    lockflight.dev/chart-contents: {{ include "lockflight.contents" . }}
+  {{- end }}
 spec:
   replicas: 1
   strategy: {type: Recreate}
