@@ -2,6 +2,7 @@
 
 `make demo` and `make test` run this first, with whatever Python 3.11 or newer the machine has, and nothing else
 installed. What is up to date costs a moment; what was interrupted continues with the next call.
+The wheel contains it, too: `lockflight demo` and `lockflight dev up` run it with --cache.
 """
 
 import os
@@ -42,24 +43,11 @@ def main() -> int:
         names = []
     began = time.monotonic()
     try:
-        WORK.mkdir(exist_ok=True)
-        with (WORK / "bootstrap.lock").open("w") as lock:
+        work = arguments.cache or WORK
+        work.mkdir(parents=True, exist_ok=True)
+        with (work / "bootstrap.lock").open("w") as lock:
             wait_for_others(lock.fileno())
-            environment = Environment(ROOT)
-            build = GoBuild(ROOT / "tools", WORK, environment)
-            folder, pins = arguments.into.resolve(), ROOT / "tools" / "prebuilt.toml"
-            programs = Programs(folder, build, pins)
-            cosign_build = GoBuild(ROOT / "tools" / "cosign", WORK, environment, go_lock=ROOT / "tools" / "go.lock")
-            cosign = Programs(folder, cosign_build, pins, COSIGN)
-            prebuilt = os.environ.get("LOCKFLIGHT_PREBUILT", "")
-            did = programs.download(names, prebuilt) | cosign.download(names, prebuilt)
-            # Installing Python packages uses only one core.
-            with build.compiling_ahead(programs.missing_packages(names)):
-                did |= environment.prepare(RUNTIME_LOCK if arguments.demo else DEVELOPMENT_LOCK)
-            programs.build(names)
-            cosign.build(names)
-            if not (arguments.demo or arguments.venv_only or arguments.only):
-                did |= prepare_browser(environment.python)
+            did = prepare_cache(work.resolve(), names) if arguments.cache else prepare_checkout(arguments, names)
     except ProvisionError as error:
         print(f"\n{error}", file=sys.stderr)
         return 1
@@ -74,6 +62,43 @@ def main() -> int:
     return 0
 
 
+def prepare_checkout(arguments: argparse.Namespace, names: list[str]) -> bool:
+    """Prepare the virtual environment and the programs. Returns whether there was anything to do."""
+    environment = Environment(ROOT)
+    build = GoBuild(ROOT / "tools", WORK, environment)
+    folder, pins = arguments.into.resolve(), ROOT / "tools" / "prebuilt.toml"
+    programs = Programs(folder, build, pins)
+    cosign_build = GoBuild(ROOT / "tools" / "cosign", WORK, environment, go_lock=ROOT / "tools" / "go.lock")
+    cosign = Programs(folder, cosign_build, pins, COSIGN)
+    prebuilt = os.environ.get("LOCKFLIGHT_PREBUILT", "")
+    did = programs.download(names, prebuilt) | cosign.download(names, prebuilt)
+    # Installing Python packages uses only one core.
+    with build.compiling_ahead(programs.missing_packages(names)):
+        did |= environment.prepare(RUNTIME_LOCK if arguments.demo else DEVELOPMENT_LOCK)
+    programs.build(names)
+    cosign.build(names)
+    if not (arguments.demo or arguments.venv_only or arguments.only):
+        did |= prepare_browser(environment.python)
+    return did
+
+
+def prepare_cache(cache: Path, names: list[str]) -> bool:
+    """Prepare only programs, without a virtual environment. Returns whether there was anything to do."""
+    tools, folder, environment = ROOT / "tools", cache / "bin", Environment(ROOT, python=Path(sys.executable))
+    groups = [Programs(folder, GoBuild(tools, cache, environment), tools / "prebuilt.toml")]
+    # The release workflow asks for it. The wheel does not have its module.
+    if "cosign" in names:
+        build = GoBuild(tools / "cosign", cache, environment, go_lock=tools / "go.lock")
+        groups.append(Programs(folder, build, tools / "prebuilt.toml", COSIGN))
+    if not any(programs.missing_packages(names) for programs in groups):
+        return False
+    print(f"Setting up programs in {folder}. Later runs use them again.", flush=True)
+    for programs in groups:
+        programs.download(names, os.environ.get("LOCKFLIGHT_PREBUILT", ""))
+        programs.build(names)
+    return True
+
+
 def read_arguments() -> argparse.Namespace:
     """The command line."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -85,6 +110,7 @@ def read_arguments() -> argparse.Namespace:
     parser.add_argument(
         "--into", type=Path, default=WORK / "bin", help="the folder of the programs (default .tools/bin)"
     )
+    parser.add_argument("--cache", type=Path, help="no checkout: only programs, in the folder bin below this one")
     return parser.parse_args()
 
 
@@ -99,11 +125,11 @@ def program_list(text: str) -> list[str]:
 
 
 def wait_for_others(lock: int) -> None:
-    """Take the lock; a second make waits here, and then finds everything done."""
+    """Take the lock; a second call waits here, and then finds everything done."""
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
-        print("Another make prepares this checkout: waiting for it.", flush=True)
+        print("Another process is setting up the same folder: waiting for it.", flush=True)
         fcntl.flock(lock, fcntl.LOCK_EX)
 
 

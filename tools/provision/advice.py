@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-AGAIN = "Then run the same make command again: it continues where it stopped."
+AGAIN = "Then run the same command again: it continues where it stopped."
 
 DISK = "The disk is full. Free some space, for example with `go clean -cache` or `docker system prune`."
 NETWORK = (

@@ -162,7 +162,10 @@ def _trusted() -> ssl.SSLContext:
     """The certificate authorities of the machine, or those of pip: on a Mac, a Python from python.org knows none."""
     context = ssl.create_default_context()
     if sys.platform == "darwin" and not context.get_ca_certs():
-        from pip._vendor import certifi
+        try:
+            import certifi  # An installed Lockflight has it, but may have no pip.
+        except ImportError:
+            from pip._vendor import certifi
 
         context.load_verify_locations(certifi.where())
     return context

@@ -21,11 +21,11 @@ RUNTIME_LOCK = "requirements-runtime.lock"
 class Environment:
     """The virtual environment of a checkout."""
 
-    def __init__(self, root: Path) -> None:
-        """`root` is the checkout."""
+    def __init__(self, root: Path, *, python: Path | None = None) -> None:
+        """`root` is the checkout. `python` runs pip in place of the one in `.venv`."""
         self._root = root
         self._folder = root / ".venv"
-        self.python = self._folder / "bin" / "python"
+        self.python = python or self._folder / "bin" / "python"
 
     def prepare(self, lock: str) -> bool:
         """Install what a lock file names, unless that is up to date; whether there was anything to do.

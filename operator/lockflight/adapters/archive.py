@@ -122,7 +122,7 @@ def open_archive(
     try:
         from lockflight.adapters.archive_s3 import S3Archive
     except ImportError as problem:
-        msg = f"{location}: the library for S3 is not installed: pip install 'lockflight[s3]'"
+        msg = f"{location}: the library for S3 is not installed: pip install minio"
         raise ValueError(msg) from problem
     if lock not in ("Off", "Governance", "Compliance"):
         msg = f"{lock}: the lock must be Off, Governance or Compliance"

@@ -1,4 +1,4 @@
-"""``dev`` and ``demo``: the embedded cluster, and a demo that runs on it."""
+"""``dev``, ``demo``, and ``chart``: the embedded cluster, a demo that runs on it, and the bundled charts."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import wraps
+from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic
@@ -17,7 +18,8 @@ from typing import TYPE_CHECKING, Any
 import click
 from rich.console import Console
 
-from lockflight.cli.commands import Command, Group
+from lockflight.assets import asset
+from lockflight.cli.commands import CliError, Command, Group
 
 if TYPE_CHECKING:
     from lockflight.devcluster import Cluster
@@ -38,6 +40,9 @@ def _plain_errors(command: Callable[..., None]) -> Callable[..., None]:
 
     @wraps(command)
     def wrapped(*args: Any, **kwargs: Any) -> None:
+        if find_spec("lockflight.devcluster") is None:
+            msg = "the operator's image has no embedded cluster: install the command on your machine (docs/install.md)"
+            raise click.ClickException(msg)
         from lockflight.devcluster import DevClusterError
 
         try:
@@ -81,6 +86,9 @@ def up(
 
     The operator runs as a local process with the arguments, token, and permissions from its chart. With
     --real-node, it runs in a pod.
+
+    An installed package first downloads or builds the programs of the cluster in your cache folder, unless
+    LOCKFLIGHT_TOOLS names a folder that has them.
     """
     if clusters is not None:
         if without_operator or real_node:
@@ -88,9 +96,11 @@ def up(
         _start_several(clusters, nodes)
         return
     from lockflight.devcluster import DEMO_PEOPLE, Cluster
+    from lockflight.devcluster.install import install_programs
     from lockflight.devcluster.operator import ensure_operator, leave_out_operator
     from lockflight.devcluster.state import default_state
 
+    install_programs()
     cluster = Cluster.up(
         default_state(name),
         nodes=nodes,
@@ -113,6 +123,7 @@ def up(
 def _start_several(names: str, nodes: int) -> None:
     """Start a hub and its target clusters, and connect them."""
     from lockflight.devcluster import DEMO_PEOPLE, Cluster
+    from lockflight.devcluster.install import install_programs
     from lockflight.devcluster.operator import ensure_operator
     from lockflight.devcluster.state import default_state
     from lockflight.devcluster.targets import connect, install_target
@@ -120,6 +131,7 @@ def _start_several(names: str, nodes: int) -> None:
     hub_name, *other_names = names.split(",")
     if not other_names or not all((hub_name, *other_names)) or len({hub_name, *other_names}) != len(other_names) + 1:
         raise click.UsageError("--clusters needs at least two different names, such as hub,prod")
+    install_programs()
     started = {}
     for name in (hub_name, *other_names):
         click.echo(f"cluster {name}:")
@@ -276,8 +288,22 @@ def _how_to_use(path: str, kubeconfig: Path, names: Sequence[str]) -> str:
 
 
 @click.command(cls=Command)
+@click.argument("name", type=click.Choice(["lockflight", "lockflight-stack", "lockflight-target", "sample-app"]))
+def chart(name: str) -> None:
+    """Print the path of a Helm chart that comes with this version of Lockflight.
+
+    For example: helm show values "$(lockflight chart lockflight)"
+    """
+    try:
+        click.echo(asset(f"charts/{name}"))
+    except FileNotFoundError as error:
+        raise CliError(str(error)) from error
+
+
+@click.command(cls=Command)
 @click.option("--keep", is_flag=True, help="Keep the cluster running afterwards, and print how to use it.")
 @click.option("--name", default="demo", show_default=True, help="Name of the embedded cluster; see lockflight dev.")
+@_plain_errors
 def demo(*, keep: bool, name: str) -> None:
     """Watch a release on its way to production in a demo, on a real API server."""
     from concurrent.futures import ThreadPoolExecutor
@@ -287,10 +313,12 @@ def demo(*, keep: bool, name: str) -> None:
     from lockflight.demo.narrator import DemoError, Narrator
     from lockflight.devcluster import DEMO_PEOPLE, Cluster, DevClusterError, NotUpError
     from lockflight.devcluster.external import open_cluster
+    from lockflight.devcluster.install import install_programs
     from lockflight.devcluster.operator import OperatorError, install, start
     from lockflight.devcluster.programs import OPERATOR
-    from lockflight.devcluster.state import Layout, default_state
+    from lockflight.devcluster.state import CLIENT_TOOLS, CONTROL_PLANE, Layout, default_state
 
+    install_programs(CLIENT_TOOLS if os.environ.get("LOCKFLIGHT_CLUSTER") in {"kubeconfig", "kind"} else CONTROL_PLANE)
     console, started_at, state = Console(file=sys.stdout, width=120, soft_wrap=True), monotonic(), default_state(name)
     console.print("[bold]Lockflight demo[/]: one release reaches production, and others are stopped.")
     other_name = f"{name}-{clusters.CLUSTER}"

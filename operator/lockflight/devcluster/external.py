@@ -20,6 +20,7 @@ from lockflight.devcluster import access, programs
 from lockflight.devcluster.access import ADMIN, Access, Person, http_status
 from lockflight.devcluster.cluster import Cluster, Progress
 from lockflight.devcluster.state import (
+    CLIENT_TOOLS,
     LOOPBACK,
     CommandFailedError,
     DevClusterError,
@@ -70,7 +71,7 @@ class ExternalCluster(Access):
         """
         layout = Layout(state.resolve())
         tools = default_tools()
-        require_tools(tools, ("kubectl", "helm", "registry"))
+        require_tools(tools, CLIENT_TOOLS)
         for folder in (layout.root, layout.logs, layout.pki, layout.kubeconfig(ADMIN).parent):
             private_folder(folder)
         name = f"lockflight-{layout.root.name}"

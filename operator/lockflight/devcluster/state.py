@@ -6,6 +6,7 @@ import fcntl
 import os
 import random
 import socket
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -22,7 +23,11 @@ class ToolsMissingError(DevClusterError):
     """A program of the control plane is missing."""
 
     def __init__(self, missing: list[str], tools: Path) -> None:
-        super().__init__(f"{', '.join(missing)} not found in {tools}: run `make setup`")
+        if os.environ.get("LOCKFLIGHT_TOOLS"):
+            advice = "put them there, or unset LOCKFLIGHT_TOOLS"
+        else:
+            advice = "run `make setup`" if is_checkout() else "`lockflight dev up` sets them up"
+        super().__init__(f"{', '.join(missing)} not found in {tools}: {advice}")
 
 
 class NotUpError(DevClusterError):
@@ -145,22 +150,45 @@ CONTROL_PLANE = (
 """Programs that the embedded cluster needs."""
 
 
+CLIENT_TOOLS = ("kubectl", "helm", "registry")
+"""Programs that are needed with any other cluster."""
+
+_PACKAGE = Path(__file__).resolve().parents[1]
+
+
+def is_checkout() -> bool:
+    """Whether this code runs from a source checkout, and not from an installed wheel."""
+    return _PACKAGE.parent.name == "operator" and (_PACKAGE.parents[1] / "tools" / "go.mod").is_file()
+
+
 def project_root() -> Path:
     """The source checkout from which the package is installed, else the current folder."""
-    for folder in Path(__file__).resolve().parents:
-        if (folder / "tools" / "go.mod").is_file():
-            return folder
-    return Path.cwd()
+    return _PACKAGE.parents[1] if is_checkout() else Path.cwd()
+
+
+def user_cache() -> Path:
+    """Lockflight's folder in the user's cache."""
+    # The XDG specification says to ignore a relative path.
+    if (configured := Path(os.environ.get("XDG_CACHE_HOME", ""))).is_absolute():
+        return configured / "lockflight"
+    return Path.home() / ("Library/Caches" if sys.platform == "darwin" else ".cache") / "lockflight"
+
+
+def _work_folder() -> Path:
+    return project_root() / ".tools" if is_checkout() else user_cache()
 
 
 def default_tools() -> Path:
-    """The folder of built programs: `LOCKFLIGHT_TOOLS`, else `.tools/bin` of the checkout."""
-    return Path(os.environ.get("LOCKFLIGHT_TOOLS") or project_root() / ".tools" / "bin").resolve()
+    """The folder of programs: `LOCKFLIGHT_TOOLS`, else `.tools/bin` of the checkout or `bin` in the user's cache."""
+    return Path(os.environ.get("LOCKFLIGHT_TOOLS") or _work_folder() / "bin").resolve()
 
 
 def default_state(name: str = "default") -> Path:
     """The state folder of a named cluster."""
-    return project_root() / ".tools" / "dev" / name
+    state = _work_folder() / "dev" / name
+    # An installed version 0.1 kept its clusters below the current folder.
+    former = project_root() / ".tools" / "dev" / name
+    return former if not Layout(state).record.is_file() and Layout(former).record.is_file() else state
 
 
 def require_tools(tools: Path, names: tuple[str, ...]) -> None:

@@ -81,7 +81,7 @@ def test_a_missing_pdf_library_is_reported_with_the_package_to_install(monkeypat
     monkeypatch.setitem(sys.modules, "fpdf", None)
     monkeypatch.delitem(sys.modules, "lockflight.cli.writers.pdf")
     monkeypatch.delattr(writers, "pdf")
-    with pytest.raises(CliError, match=r"PDF needs the Python package fpdf: pip install 'lockflight\[pdf\]'"):
+    with pytest.raises(CliError, match=r"PDF needs the Python package fpdf: pip install fpdf2"):
         files.content(_document(), "pdf", AT)
 
 

@@ -109,7 +109,7 @@ def test_two_concurrent_make_calls_build_once(checkout: Checkout) -> None:
     assert [first.returncode, second.returncode] == [0, 0]
     builds = [line for line in checkout.log() if line.startswith("go build")]
     assert len(builds) == len(set(builds)) > 0
-    assert any("Another make prepares this checkout: waiting for it." in output for output in outputs)
+    assert any("Another process is setting up the same folder: waiting for it." in output for output in outputs)
 
 
 def test_a_writable_home_directory_is_not_required(checkout: Checkout) -> None:

@@ -26,7 +26,7 @@ def content(document: Document, kind: str, time: datetime) -> bytes:
         try:
             from lockflight.cli.writers import pdf
         except ModuleNotFoundError as problem:
-            msg = f"PDF needs the Python package {problem.name}: pip install 'lockflight[pdf]'"
+            msg = f"PDF needs the Python package {problem.name}: pip install fpdf2"
             raise CliError(msg) from problem
         return pdf.write(document, time)
     if kind == "html":
