@@ -32,7 +32,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup venv demo test test-slow test-fast test-integration test-e2e test-faults test-charts soak test-gitops real-node test-real-node screenshots check docs audit sbom bench crds lock clean
+.PHONY: help setup venv demo test test-slow test-fast test-integration test-e2e test-faults test-charts test-upgrade soak test-gitops real-node test-real-node screenshots check docs audit sbom bench crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -71,6 +71,9 @@ test-faults: setup ## Crash the operator at every write request, and inject all 
 
 test-charts: setup ## Take each packaged chart in CHARTS=FOLDER to production, upgrade it, look for drift, and roll it back
 	@$(RUN) tests.packaged "$(or $(CHARTS),$(error name a folder with packaged charts: make test-charts CHARTS=FOLDER))" $(ARGS)
+
+test-upgrade: setup ## Upgrade from each released commit, or FROM=COMMIT, as documented, and check that nothing is lost
+	@$(RUN) tests.upgrade $(FROM)
 
 screenshots: setup ## Write a screenshot of each web page to dist/screenshots
 	@$(RUN) tests.unit.web.screenshots
