@@ -2,18 +2,16 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
 from secrets import token_bytes
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
-from lockflight.api.common import Tier
 from lockflight.memory.large_work import LargeWork
 from lockflight.policy.access.selftest import AdmissionStatus, PolicyComparison
-from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.ports.audit import Audit
 from lockflight.ports.charts import Charts, Images, NoImages, NoSignatures, Signatures
 from lockflight.ports.clusters import Clusters, NoClusters
@@ -21,6 +19,7 @@ from lockflight.ports.helm import Helm
 from lockflight.ports.kubernetes import Admission, Hub, Target
 from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNotify, Notify
 from lockflight.workflow.runtime.caches import PlanCache, RenderCache, RevisionCache
+from lockflight.workflow.runtime.context import Options, ReadContext
 from lockflight.workflow.runtime.former_fields import with_former_fields
 from lockflight.workflow.runtime.slots import LONG_SECONDS, ChangeWriters, DeploymentSlots
 from lockflight.workflow.runtime.state import (
@@ -87,46 +86,6 @@ class SelfTestResults:
     """By stack: held during its first test."""
     probing: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(4))
     """Limits the forged requests that no promotion waits for."""
-
-
-def _no_policies(_: str) -> tuple[()]:
-    return ()
-
-
-@dataclass(frozen=True, slots=True)
-class Options:
-    """The settings that decisions depend on."""
-
-    root_namespace: str = "lockflight-system"
-    values_max_bytes: int = 262_144
-    """Largest size of the values of one component, as canonical JSON."""
-    plan_retry: timedelta = timedelta(seconds=30)
-    """How long to wait after something could not be evaluated or fetched."""
-    secrets_key: bytes = b""
-    """Key of the secrets digest; empty: none is recorded."""
-    guarded: frozenset[Tier] = frozenset({Tier.UAT, Tier.PRODUCTION})
-    """Tiers in whose target namespaces only the deployer may write."""
-    controllers: frozenset[str] = frozenset()
-    """Controllers that may also write in guarded target namespaces, in the notation of the guard."""
-    break_glass: str = "lockflight-break-glass"
-    """The group with break-glass access."""
-    policies: Callable[[str], Iterable[Mapping[str, Any]]] = _no_policies
-    """Returns the required admission policies and bindings for the operator's service account."""
-    target_policies: Callable[[str], Iterable[Mapping[str, Any]]] = _no_policies
-    """The same for target clusters other than the hub."""
-    notification_hosts: tuple[str, ...] = ()
-    """Hosts to which notifications may be sent; empty: all public ones."""
-    page_address: str = ""
-    """Where people open the web pages, for links in notifications."""
-    persons: Persons = BUILT_IN
-    """How names are attributed to persons."""
-    earlier_target_policies: Callable[[str], Iterable[Iterable[Mapping[str, Any]]]] = _no_policies
-    """``target_policies`` of each earlier version, which a target cluster has until it is upgraded."""
-
-    @property
-    def own(self) -> frozenset[str]:
-        """Service accounts that are exempt from the access ladder: controllers and the operator itself."""
-        return self.controllers | {f"namespace:{self.root_namespace}"}
 
 
 @with_former_fields
@@ -203,15 +162,3 @@ class Deps:
     def digest_key(self) -> bytes:
         """The key for digests of secret values; random for each process if none is configured."""
         return self.options.secrets_key or self.process_key
-
-
-class ReadContext(Protocol):
-    """What building a snapshot needs: the operator passes Deps, and the CLI passes what the user may read."""
-
-    @property
-    def store(self) -> Store:
-        """Lockflight's objects."""
-
-    @property
-    def options(self) -> Options:
-        """The operator's settings."""

@@ -1,0 +1,130 @@
+"""Looks up calendars and standard changes in the store. Does no I/O."""
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ChangeType
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.standardchange import StandardChange, StandardUse
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.windows import critical_freezes
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.workflow.runtime.context import ReadContext
+from lockflight.workflow.runtime.keys import Index
+
+
+def calendar_namespaces(deps: ReadContext, stack: str, effective: EffectiveEnvironment) -> tuple[str, ...]:
+    """The namespaces in which the environment's calendar may be, in search order."""
+    return effective.calendar_namespaces(stack, deps.options.root_namespace)
+
+
+def calendar_of(deps: ReadContext, stack: str, effective: EffectiveEnvironment) -> ReleaseCalendar | None:
+    """The calendar that an environment of ``stack`` follows, from the store."""
+    ref = effective.spec.calendar_ref
+    if ref is None:
+        return None
+    candidates = (
+        deps.store.get(ReleaseCalendar, namespace, ref.name)
+        for namespace in calendar_namespaces(deps, stack, effective)
+    )
+    return next((calendar for calendar in candidates if calendar is not None), None)
+
+
+def critical_date_freezes(
+    deps: ReadContext, stack: str, effective_environments: Iterable[EffectiveEnvironment], now: datetime
+) -> tuple[FreezeWindow, ...]:
+    """The freezes around critical dates in the calendars of these environments.
+
+    Invalid calendars are skipped here; gate Freeze reports them and stays closed.
+    """
+    freezes: dict[str, FreezeWindow] = {}
+    for environment in effective_environments:
+        calendar = calendar_of(deps, stack, environment)
+        try:
+            critical = critical_freezes(calendar, now) if calendar is not None else ()
+        except InvalidTime:
+            continue
+        freezes |= {freeze.metadata.uid: freeze for freeze in critical}
+    return tuple(freezes.values())
+
+
+_UNSUCCESSFUL = (Phase.FAILED, Phase.ROLLED_BACK, Phase.ABORTED)
+
+
+def find_standard_change(deps: ReadContext, stack: str, name: str) -> StandardChange | None:
+    """The StandardChange of that name. One in the root namespace wins, so that no stack can replace it."""
+    candidates = (deps.store.get(StandardChange, namespace, name) for namespace in (deps.options.root_namespace, stack))
+    return next((standard for standard in candidates if standard is not None), None)
+
+
+def standard_change_of(deps: ReadContext, change: ChangeRequest) -> StandardChange | None:
+    """The StandardChange that a change follows."""
+    ref = change.spec.standard_change_ref
+    if change.spec.type is not ChangeType.STANDARD or ref is None:
+        return None
+    return find_standard_change(deps, change.metadata.namespace, ref.name)
+
+
+def uses_of(deps: ReadContext, standard: StandardChange) -> tuple[StandardUse, ...]:
+    """All known uses with their outcome, oldest first, from its status and from the changes that follow it."""
+    uses = {use.promotion_uid: use for use in standard.status.uses}
+    changes = {(c.metadata.namespace, c.metadata.name): c for c in _changes_following(deps, standard)}
+    for change in changes.values():
+        for use in change.status.used_by:
+            promotion = _promotion(deps, change.metadata.namespace, use.promotion_uid)
+            if use.promotion_uid in uses or (promotion and promotion.spec.action is Action.ROLLBACK):
+                continue
+            uses[use.promotion_uid] = StandardUse(
+                stack=change.metadata.namespace,
+                change=change.metadata.name,
+                promotion_uid=use.promotion_uid,
+                generation=standard.metadata.generation,
+                at=use.at,
+            )
+    rows = [_with_outcome(deps, use, changes.get((use.stack, use.change))) for use in uses.values()]
+    return tuple(sorted(rows, key=lambda use: (use.at, use.promotion_uid)))
+
+
+def untracked_uses_of(deps: ReadContext, standard: StandardChange) -> tuple[StandardUse, ...]:
+    """The same without tracking reads: the StandardChange itself changes with each use."""
+    with deps.store.without_tracking():
+        return uses_of(deps, standard)
+
+
+def _changes_following(deps: ReadContext, standard: StandardChange) -> Iterator[ChangeRequest]:
+    namespace = None if standard.metadata.namespace == deps.options.root_namespace else standard.metadata.namespace
+    for change in deps.store.by_index(ChangeRequest, Index.CHANGES_FOLLOWING, namespace, standard.metadata.name):
+        followed = standard_change_of(deps, change)
+        if followed is not None and followed.metadata.uid == standard.metadata.uid:
+            yield change
+
+
+def _with_outcome(deps: ReadContext, use: StandardUse, change: ChangeRequest | None) -> StandardUse:
+    """The use with its outcome; a later rollback counts as a failure, too."""
+    promotion = _promotion(deps, use.stack, use.promotion_uid)
+    if promotion is None:
+        return use if use.outcome != "Running" else use.with_fields(outcome="Unknown")
+    phase = promotion.status.phase
+    if phase in _UNSUCCESSFUL or (change is not None and _was_rolled_back(deps, promotion, change)):
+        return use.with_fields(outcome="Failed")
+    if phase is not None and (phase.final or phase is Phase.AWAITING_SIGN_OFF):
+        return use.with_fields(outcome="Succeeded")
+    return use.with_fields(outcome="Running")
+
+
+def _was_rolled_back(deps: ReadContext, promotion: Promotion, change: ChangeRequest) -> bool:
+    stack, environment = promotion.metadata.namespace, promotion.spec.environment_ref.name
+    other_promotions = (
+        _promotion(deps, stack, use.promotion_uid)
+        for use in change.status.used_by
+        if use.environment == environment and use.promotion_uid != promotion.metadata.uid
+    )
+    return any(other is not None and other.spec.action is Action.ROLLBACK for other in other_promotions)
+
+
+def _promotion(deps: ReadContext, stack: str, uid: str) -> Promotion | None:
+    promotion = deps.store.promotion(uid)
+    return promotion if promotion is not None and promotion.metadata.namespace == stack else None

@@ -1,0 +1,62 @@
+"""What can be read without I/O: the store and the settings."""
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any, Protocol
+
+from lockflight.api.common import Tier
+from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.workflow.runtime.store import Store
+
+
+def _no_policies(_: str) -> tuple[()]:
+    return ()
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The settings that decisions depend on."""
+
+    root_namespace: str = "lockflight-system"
+    values_max_bytes: int = 262_144
+    """Largest size of the values of one component, as canonical JSON."""
+    plan_retry: timedelta = timedelta(seconds=30)
+    """How long to wait after something could not be evaluated or fetched."""
+    secrets_key: bytes = b""
+    """Key of the secrets digest; empty: none is recorded."""
+    guarded: frozenset[Tier] = frozenset({Tier.UAT, Tier.PRODUCTION})
+    """Tiers in whose target namespaces only the deployer may write."""
+    controllers: frozenset[str] = frozenset()
+    """Controllers that may also write in guarded target namespaces, in the notation of the guard."""
+    break_glass: str = "lockflight-break-glass"
+    """The group with break-glass access."""
+    policies: Callable[[str], Iterable[Mapping[str, Any]]] = _no_policies
+    """Returns the required admission policies and bindings for the operator's service account."""
+    target_policies: Callable[[str], Iterable[Mapping[str, Any]]] = _no_policies
+    """The same for target clusters other than the hub."""
+    notification_hosts: tuple[str, ...] = ()
+    """Hosts to which notifications may be sent; empty: all public ones."""
+    page_address: str = ""
+    """Where people open the web pages, for links in notifications."""
+    persons: Persons = BUILT_IN
+    """How names are attributed to persons."""
+    earlier_target_policies: Callable[[str], Iterable[Iterable[Mapping[str, Any]]]] = _no_policies
+    """``target_policies`` of each earlier version, which a target cluster has until it is upgraded."""
+
+    @property
+    def own(self) -> frozenset[str]:
+        """Service accounts that are exempt from the access ladder: controllers and the operator itself."""
+        return self.controllers | {f"namespace:{self.root_namespace}"}
+
+
+class ReadContext(Protocol):
+    """What building a snapshot needs: the operator passes Deps, and the CLI passes what the user may read."""
+
+    @property
+    def store(self) -> Store:
+        """Lockflight's objects."""
+
+    @property
+    def options(self) -> Options:
+        """The operator's settings."""
