@@ -20,7 +20,6 @@ SLOW = (
     # The same scenario, again and again with one thing changed.
     "tests/integration/admission/test_empty_fields.py",
     "tests/integration/admission/test_every_rule_is_needed.py",
-    "tests/integration/admission/test_strict_clients.py",
     "tests/workflow/test_crashes.py",
     "tests/workflow/test_quarter.py",
 )

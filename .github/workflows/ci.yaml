@@ -22,11 +22,13 @@ jobs:
   embedded:
     name: check and test on the embedded control plane
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The test of upgrades installs earlier commits.
+          fetch-depth: 0
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
@@ -38,7 +40,7 @@ jobs:
       - run: .ci/run
 
   kind:
-    name: test on kind
+    name: the main job on kind
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -54,3 +56,49 @@ jobs:
           cache: false
       - run: go install sigs.k8s.io/kind@v0.33.0 && echo "$(go env GOPATH)/bin" >> "$GITHUB_PATH"
       - run: make test KIND=1
+
+  image-python:
+    name: unit tests on the Python of the image
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.13"
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tools/go.mod
+          cache-dependency-path: tools/go.sum
+      - run: make test-fast
+
+  image:
+    name: build the image
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: docker build --tag lockflight:ci .
+      - name: Its programs start without a network and without a writable disk
+        run: |
+          run() { docker run --rm --network none --read-only --tmpfs /tmp lockflight:ci "$@"; }
+          run python -c 'import lockflight.main, lockflight.bootstrap'
+          run helm version
+          run python -c 'import shutil, sys; sys.exit(shutil.which("helm-engine") is None)'
+
+  docs:
+    name: build the documentation
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - run: make docs

@@ -19,7 +19,7 @@ from tests.e2e.slow import slow
 from tests.e2e.stack import Stack, eventually
 from tests.e2e.targets import AGENT, Target, pulled, pushed
 
-pytestmark = pytest.mark.own_cluster
+pytestmark = [pytest.mark.embedded, pytest.mark.own_cluster]
 
 RULES = {"changeControl": {"normal": {"approvals": [{"role": "cab", "count": 1}]}}}
 EU = {"target": {"cluster": "eu"}, "promotesFrom": ["integration"], **RULES}

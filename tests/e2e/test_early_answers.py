@@ -8,7 +8,8 @@ from tests.e2e.test_main_job import ONE, TWO
 
 def test_a_release_lists_what_later_environments_will_refuse(stack: Stack) -> None:
     stack.install([*ONE, {"name": "system-test", "tier": "SystemTest", "spec": {"exit": SMOKE}}, TWO[1]])
-    place, _ = stack.chart("1.0.0", image="registry.example/app:1")
+    # The operator looks up the digest of a tag, so the registry has to be on loopback.
+    place, _ = stack.chart("1.0.0", image="127.0.0.1:1/app:1")
     said = stack.lockflight(
         "release", "create", "--application", stack.name, "--version", "1.0.0", "--chart", place, "--branch", "main",
         "--evidence", "unit-tests=Passed", person="jo",
@@ -16,7 +17,7 @@ def test_a_release_lists_what_later_environments_will_refuse(stack: Stack) -> No
     assert said.returncode == 0, said.stderr
     assert "! system-test will reject it: spec.source.tag is missing" in said.stderr
     assert "! production will reject it: entry.images.require is Digest" in said.stderr
-    assert "registry.example/app:1" in said.stderr
+    assert "127.0.0.1:1/app:1" in said.stderr
 
 
 def test_changed_fields_are_shown_after_old_promotions_were_deleted(stack: Stack) -> None:

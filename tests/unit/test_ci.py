@@ -1,0 +1,66 @@
+"""What `make test` and CI must not leave out."""
+
+import re
+from pathlib import Path
+
+import pytest
+import yaml
+
+from lockflight.admission.shipped import policies
+from lockflight.api import reasons
+from tests.documents import ROOT
+from tests.integration.admission.attacks import ATTACKS
+from tests.slow import EXCEPT, SLOW, is_slow
+
+
+def in_make_test(module: Path) -> bool:
+    return not is_slow(module.relative_to(ROOT).as_posix()) and "mark.slow" not in module.read_text()
+
+
+@pytest.mark.parametrize("pattern", [*SLOW, *EXCEPT])
+def test_the_list_of_slow_modules_names_only_what_exists(pattern: str) -> None:
+    assert any(ROOT.glob(pattern))
+
+
+def test_make_test_has_all_tests_of_the_gates() -> None:
+    modules = list((ROOT / "tests/unit/policy").glob("test_gate*.py"))
+    assert [module.name for module in modules if not in_make_test(module)] == []
+
+
+def test_make_test_names_every_gate_in_a_scenario() -> None:
+    modules = [*(ROOT / "tests/workflow").glob("test_*.py"), *(ROOT / "tests/unit/policy").glob("test_*.py")]
+    text = "".join(module.read_text() for module in modules if in_make_test(module))
+    named = {getattr(reasons, name, None) for name in re.findall(r"\breasons\.([A-Z_]+)\b", text)}
+    assert [gate for gate in reasons.GATES if gate not in named and f'"{gate}"' not in text] == []
+
+
+WITHOUT_ATTACK = {
+    "guard-changes": "test_guard.py",
+    "null-values": "test_null_values.py",
+    "releases": "test_strict_clients.py",
+}
+"""Where a policy is tested that only warns, or that has nothing to refuse while the API server stamps."""
+
+
+@pytest.mark.parametrize("policy", [name.removesuffix(".yaml") for name in policies()])
+def test_make_test_has_every_admission_policy_on_a_real_api_server(policy: str) -> None:
+    modules = {attack.policy: "test_attacks.py" for attack in ATTACKS} | WITHOUT_ATTACK
+    module = "test_stamps.py" if policy.startswith("stamp") else modules[policy]
+    assert in_make_test(ROOT / "tests/integration/admission" / module)
+
+
+def test_make_test_has_the_main_job_on_a_real_api_server() -> None:
+    assert in_make_test(ROOT / "tests/e2e/test_main_job.py")
+
+
+def test_tests_that_start_a_control_plane_are_left_out_on_kind() -> None:
+    starts = re.compile(r"Cluster\.up\(|tests\.e2e\.targets|tests\.packaged")
+    texts = {module.name: module.read_text() for module in (ROOT / "tests/e2e").glob("test_*.py")}
+    unmarked = [name for name, text in texts.items() if starts.search(text) and "mark.embedded" not in text]
+    assert unmarked == [], "add pytest.mark.embedded to pytestmark"
+
+
+def test_the_unit_tests_run_on_the_python_of_the_image() -> None:
+    (version,) = re.findall(r"^ARG PYTHON_IMAGE=\S+python:(\d+\.\d+)", (ROOT / "Dockerfile").read_text(), re.MULTILINE)
+    steps = yaml.safe_load((ROOT / ".github/workflows/ci.yaml").read_text())["jobs"]["image-python"]["steps"]
+    assert version in [step.get("with", {}).get("python-version") for step in steps]
