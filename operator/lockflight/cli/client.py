@@ -2,6 +2,7 @@
 
 import json
 import os
+import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,6 +27,8 @@ TIMEOUT = (10, 60)
 """Timeouts in seconds for connecting and for the response."""
 
 _NAMESPACE_FILE = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
+_IMPORT_LOCK = threading.Lock()
+"""The package kubernetes has import cycles: if two threads import it at once, one of them fails with a deadlock."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -320,11 +323,12 @@ def _cause(problem: BaseException) -> str:
 
 
 def _connect(kubeconfig: str | None, context: str | None) -> tuple[str, "ApiClient"]:
-    from kubernetes.client import ApiClient, Configuration
-    from kubernetes.config import ConfigException, load_incluster_config
-    from kubernetes.config.kube_config import load_kube_config_from_dict
+    with _IMPORT_LOCK:
+        from kubernetes.client import ApiClient, Configuration
+        from kubernetes.config import ConfigException, load_incluster_config
+        from kubernetes.config.kube_config import load_kube_config_from_dict
 
-    from lockflight.adapters.kubeconfig_files import ContextError, KubeconfigFileError, load_kubeconfig
+        from lockflight.adapters.kubeconfig_files import ContextError, KubeconfigFileError, load_kubeconfig
 
     settings = Configuration()
     files = kubeconfig or os.environ.get("KUBECONFIG") or str(Path.home() / ".kube" / "config")
