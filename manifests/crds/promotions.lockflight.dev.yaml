@@ -572,6 +572,9 @@ spec:
                       - Denied
                       - NotApplicable
                       type: string
+                    polled:
+                      description: True if the gate is checked every 30 seconds, without a retryAt.
+                      type: boolean
                     reason:
                       description: Machine-readable reason in CamelCase.
                       maxLength: 64

@@ -142,6 +142,7 @@ class GateStatus(Schema):
     )
     message: Annotated[str, Field(max_length=4096)] = Field("", description="Human-readable explanation.")
     retry_at: Time | None = Field(None, description="When the result may change without any action.")
+    polled: bool | None = Field(None, description="True if the gate is checked every 30 seconds, without a retryAt.")
     freezes: Annotated[tuple[Annotated[str, Field(max_length=512)], ...], Field(max_length=64)] = Field(
         (), description="Freezes that close the gate, as namespace/name."
     )

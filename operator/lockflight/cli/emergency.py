@@ -234,7 +234,9 @@ def _ensure_change(app: App, name: str, spec: ChangeRequestSpec) -> tuple[Manife
         return create(app, ChangeRequest, name, spec.dump()), "created"
     except AlreadyExistsError:
         existing = get(app, ChangeRequest, name)
-    is_unchanged = existing.spec.with_fields(incident=None) == spec.with_fields(incident=None)
+    # Earlier versions stated no impact on security, and the command has to be repeatable across an upgrade.
+    ignored = {"incident": None} | ({"impact": None} if existing.spec.impact is None else {})
+    is_unchanged = existing.spec.with_fields(**ignored) == spec.with_fields(**ignored)
     number = existing.spec.incident.id if existing.spec.incident else None
     ended = existing.status.phase is not None and existing.status.phase.ended
     if not is_unchanged or ended or spec.incident is None or number != spec.incident.id:

@@ -60,7 +60,7 @@ _PIECE: Final = re.compile(r"(?P<optional>\[)?(?:(?P<option>--[a-z-]+) )?(?P<pla
 
 
 @dataclass(slots=True)
-class _Pattern:
+class Pattern:
     """One side of an OldForm."""
 
     path: list[str] = field(default_factory=list)
@@ -72,7 +72,8 @@ class _Pattern:
     """Options that stand before the subcommand."""
 
     @classmethod
-    def parse(cls, text: str) -> "_Pattern":
+    def parse(cls, text: str) -> "Pattern":
+        """Read a usage line such as ``drift show ENV [--application APPLICATION]``."""
         pattern = cls()
         for piece in _PIECE.finditer(text):
             if piece["name"]:
@@ -111,7 +112,7 @@ def translate(ctx: click.Context, args: list[str]) -> list[str]:
 
 def _translate(ctx: click.Context, form: OldForm, args: Sequence[str]) -> list[str] | None:
     """The whole command line in today's form; None if ``args`` are not written in the old one."""
-    old, new = _Pattern.parse(form.old), _Pattern.parse(form.new)
+    old, new = Pattern.parse(form.old), Pattern.parse(form.new)
     subcommand = old.path[1:]
     parsed = _split(args, _takes_value(ctx, new.path) | dict.fromkeys(old.options, True))
     if parsed is None:

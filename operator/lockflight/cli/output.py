@@ -64,12 +64,25 @@ def _wrapped(row: Sequence[str], widths: Sequence[int]) -> Iterator[str]:
 
 def show_data(app: App, data: object) -> None:
     """Print ``data`` as YAML or JSON, according to ``-o``."""
+    from lockflight.cli.old_fields import with_old_fields
+
+    data = with_old_fields(_running_command(), data, app.now())
     if app.output == "yaml":
         from lockflight.cli.yaml_output import dump_documents
 
         click.echo(dump_documents([data]), nl=False)
     else:
         click.echo(json.dumps(data, indent=2, ensure_ascii=False))
+
+
+def _running_command() -> str:
+    """The name of the command that is running, such as "drift show"; empty outside of one."""
+    names: list[str] = []
+    ctx = click.get_current_context(silent=True)
+    while ctx is not None and ctx.parent is not None:
+        names.insert(0, ctx.info_name or "")
+        ctx = ctx.parent
+    return " ".join(names)
 
 
 def show_table(table: Table) -> None:

@@ -136,7 +136,9 @@ def _written(kind: str, name: str, form: str, *more: str) -> str:
 
 def _expected(kind: str, name: str) -> list[str]:
     """Every text of the document, as its model has it."""
-    said = data(run(_history(), "report", kind, name, "-o", "json"))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("lockflight.cli.old_fields.REPORTS", ())  # Only the data has old labels.
+        said = data(run(_history(), "report", kind, name, "-o", "json"))
     found = [said["title"], said["subtitle"]]
     for section in said["sections"]:
         found.append(section["title"])

@@ -33,6 +33,8 @@ class Verdict:
     """Gates that are open only because an emergency skips them."""
     freezes: tuple[str, ...] = ()
     """Freezes that close the gate, as namespace/name."""
+    polled: bool = False
+    """Whether ``retry_at`` was left out because it is the time of the next regular check."""
 
     @property
     def open(self) -> bool:
@@ -61,7 +63,9 @@ def without_rechecks(verdicts: Sequence[NamedVerdict], now: datetime) -> tuple[N
     """The verdicts for status. The time of a regular check is left out, or every check would write a new one."""
     recheck = now + RECHECK_INTERVAL
     return tuple(
-        replace(row, verdict=replace(row.verdict, retry_at=None)) if row.verdict.retry_at == recheck else row
+        replace(row, verdict=replace(row.verdict, retry_at=None, polled=True))
+        if row.verdict.retry_at == recheck
+        else row
         for row in verdicts
     )
 

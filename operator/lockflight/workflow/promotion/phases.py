@@ -174,6 +174,7 @@ def status_with_gates(
             reason=v.verdict.reason,
             message=truncate(v.verdict.message, 4096),
             retry_at=v.verdict.retry_at,
+            polled=v.verdict.polled or None,
             freezes=v.verdict.freezes[:64],
             **_missing_approvals(snapshot, v.verdict),
         )
