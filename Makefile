@@ -32,7 +32,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup venv demo test test-slow test-fast test-integration test-e2e test-faults test-charts test-upgrade soak test-gitops real-node test-real-node screenshots check docs audit sbom bench crds lock clean
+.PHONY: help setup venv demo test test-slow test-fast test-integration test-e2e test-faults test-charts test-upgrade soak test-gitops real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -113,6 +113,9 @@ sbom: venv ## Write the software bill of materials to dist/sbom.cdx.json (Cyclon
 
 bench: setup ## Measure the time from approval to Helm revision, compared with running Helm directly
 	@$(RUN) bench $(ARGS)
+
+surface: setup ## Add new commands, fields, values, metrics, and routes to the snapshot of the public surface
+	@$(RUN) tests.surface.snapshot
 
 crds: setup ## Generate crds/ from the models, then policies, manifests and docs/cli.md
 	@$(RUN) lockflight.crdgen

@@ -1,0 +1,1 @@
+"""The public surface: what scripts and programs rely on. CONTRIBUTING.md says how it is checked."""

@@ -1,0 +1,61 @@
+"""The fields of ``-o json``, found by running the cases of outputs.jsonl against an API server in memory.
+
+Most cases were recorded with the released versions, so their command lines and objects are in the old forms.
+"""
+
+import json
+from collections.abc import Iterator
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from tests.surface.declared import Groups
+from tests.unit.cli.fakes import Clock, FakeApi, run
+
+CASES = Path(__file__).with_name("outputs.jsonl")
+
+
+def cases() -> Iterator[dict[str, Any]]:
+    """Each line is an object with its ``id``, or a case that names the objects which exist while it runs."""
+    objects = {}
+    for line in map(json.loads, CASES.read_text().splitlines()):
+        if "id" in line:
+            objects[line["id"]] = line["object"]
+        else:
+            yield line | {"objects": [objects[each] for each in line["objects"]]}
+
+
+def fields(group: str, data: Any) -> Groups:
+    """An object of the API counts as one item, because its fields are those of the CRD."""
+    if isinstance(data, list):
+        for entry in data:
+            yield from fields(f"{group}[]", entry)
+    elif isinstance(data, dict) and {"kind", "metadata"} <= data.keys():
+        yield group, [f"={data['kind']}"]
+    elif isinstance(data, dict):
+        names = {name: name.replace(" ", "_") for name in data}
+        yield group, names.values()
+        for name, value in data.items():
+            yield from fields(f"{group}.{names[name]}", value)
+
+
+def replay(case: dict[str, Any]) -> tuple[int, Any]:
+    """The exit code, and the data that was printed."""
+    api, clock = FakeApi(), Clock()
+    for each in case["objects"]:
+        api.objects[each["kind"], each["metadata"].get("namespace", ""), each["metadata"]["name"]] = each
+    api.objects = {key: json.loads(json.dumps(each)) for key, each in api.objects.items()}
+    api.rbac, api.secrets = case.get("rbac", {}), case.get("secrets", {})
+    api.holds = {who: set(map(tuple, rights)) for who, rights in case.get("holds", {}).items()}
+    api.exposition = case.get("exposition", "")
+    if "now" in case:
+        clock.time = datetime.fromisoformat(case["now"])
+    result = run(api, *case["arguments"], "-o", "json", clock=clock)
+    return result.exit_code, json.loads(result.stdout or "null")
+
+
+def json_fields() -> Groups:
+    for case in cases():
+        exit_code, data = replay(case)
+        yield f"exit codes of {case['command']}", [str(exit_code)]
+        yield from fields(f"json {case['command']} $", data)
