@@ -24,7 +24,7 @@ ONLY  :=
 ifeq ($(LOCKFLIGHT_CLUSTER),embedded)
 PROGRAMS :=
 else
-PROGRAMS := --only helm,kubectl,registry
+PROGRAMS := --only helm,kubectl,registry,helm-engine
 TESTS    := tests/e2e
 ONLY     := and not embedded
 # Workers find each other's cluster by its state folder, which a foreign one does not have.
@@ -91,7 +91,7 @@ real-node: setup ## Build what `lockflight dev up --real-node` runs: kubelet, co
 test-real-node: real-node ## Run the main tests on a node that runs containers (Linux, as root)
 	@$(RUN) pytest tests/real_node -p no:randomly $(ARGS)
 
-check: setup ## Check style, types, architecture, and generated files
+check: setup ## Check style, types, architecture, generated files, and the Go of the Helm engine
 	@.venv/bin/ruff check .
 	@.venv/bin/ruff format --check .
 	@.venv/bin/mypy
@@ -99,6 +99,7 @@ check: setup ## Check style, types, architecture, and generated files
 	@$(RUN) lockflight.crdgen --check
 	@$(RUN) lockflight.admission --check
 	@$(RUN) lockflight.cli.reference --check
+	@$(PYTHON) tools/vet.py
 
 docs: ## Build the documentation site in dist/docs, and check its links
 	@$(PYTHON) tools/build_docs.py
