@@ -55,6 +55,8 @@ async def test_missing_permissions_close_the_gate_with_a_fix(fake: FakeWorld) ->
     promotion = await fake.promote(await fake.release("1.0.0", values=REFERS), "integration")
     await fake.settle()
     assert await fake.gate(promotion, "DataPolicy") == "CannotEvaluate"
+    gates = (await fake.status("Promotion", promotion))["gates"]
+    assert [(gate["name"], gate.get("retryAt")) for gate in gates if gate.get("polled")] == [("DataPolicy", None)]
     assert "grant lockflight:deployer:payments-integration get and list on Secrets" in await fake.succeeded_message(
         promotion
     )

@@ -1,5 +1,6 @@
 """Adds the fields of earlier versions to ``-o json`` and ``-o yaml``, beside today's and with their old meaning."""
 
+import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import deepcopy
 from datetime import datetime
@@ -101,12 +102,14 @@ _OLD_VALUES: Final[Mapping[str, Mapping[str, str | None]]] = {
     **{label: {"not stated": None} for label in ("Customers", "Downtime", "Security")},
 }
 """By old label: what it said for each of today's fixed values. None: it was absent."""
+_SHORT_DIGEST: Final = re.compile(r"sha256:[0-9a-f]+")
 
 
 def with_old_fields(command: str, data: Any, now: datetime) -> Any:
     """What ``command`` prints for ``data``, which is not modified."""
     if command in REPORTS:
-        return _at(data, ("sections", "[]", "blocks", "[]"), _block)
+        digests = _full_digests(data)
+        return _at(data, ("sections", "[]", "blocks", "[]"), lambda block: _block(block, digests))
     if command == "why":
         return _at(data, ("gates", "[]"), lambda gate: _gate(gate, now))
     if command == "drift show":
@@ -132,20 +135,30 @@ def _gate(gate: dict[str, Any], now: datetime) -> dict[str, Any]:
     return gate | {"retryAt": f"{now + RECHECK_INTERVAL:%Y-%m-%dT%H:%M:%SZ}"} if gate.get("polled") else gate
 
 
-def _block(block: dict[str, Any]) -> dict[str, Any]:
+def _full_digests(report: Mapping[str, Any]) -> dict[str, str]:
+    """The digests of a report by their short form, from its appendix. Under old labels, they are not shortened."""
+    rows = (row for section in report["sections"] for block in section["blocks"] for row in block.get("table", ()))
+    return {row["In this document"]: row["Digest (SHA-256)"] for row in rows if "In this document" in row}
+
+
+def _block(block: dict[str, Any], digests: Mapping[str, str]) -> dict[str, Any]:
     if "facts" in block:
-        return {"facts": _with_old_labels(block["facts"], OLD_FACTS)}
+        return {"facts": _with_old_labels(block["facts"], OLD_FACTS, digests)}
     for column, headings in OLD_COLUMNS.items():
         if "table" in block and {column, *headings} <= block["table"][0].keys():
-            return {"table": [_with_old_labels(row, headings) for row in block["table"]]}
+            return {"table": [_with_old_labels(row, headings, digests) for row in block["table"]]}
     return block
 
 
-def _with_old_labels(row: Mapping[str, str], labels: Mapping[str, str]) -> dict[str, str]:
+def _with_old_labels(row: Mapping[str, str], labels: Mapping[str, str], digests: Mapping[str, str]) -> dict[str, str]:
     added = {old: _OLD_VALUES.get(old, {}).get(row[new], row[new]) for new, old in labels.items() if new in row}
     if version := added.get("Version"):
         added["Version"] = version.removeprefix("version ")
-    return {**row, **{label: value for label, value in added.items() if value is not None and label not in row}}
+    return dict(row) | {
+        label: _SHORT_DIGEST.sub(lambda match: digests.get(match[0], match[0]), value)
+        for label, value in added.items()
+        if value is not None and label not in row
+    }
 
 
 def _object(data: Any) -> Any:

@@ -3,7 +3,7 @@
 import yaml
 
 from lockflight.cli.old_fields import with_old_fields
-from tests.unit.cli.fakes import NOW, FakeApi, change, data, environment, promotion, release, run
+from tests.unit.cli.fakes import DIGEST, NOW, FakeApi, change, data, environment, promotion, release, run
 
 
 def block(content):
@@ -25,6 +25,13 @@ def test_a_heading_has_the_old_name_of_its_own_table() -> None:
 def test_what_is_not_stated_stays_absent_under_its_old_label() -> None:
     facts = {"Impact on security": "not stated", "Impact on customers": "none"}
     assert block({"facts": facts}) == {"facts": facts | {"Customers": "none"}}
+
+
+def test_a_digest_is_whole_under_its_old_label() -> None:
+    api = FakeApi(environment("production", "Production"), release("2.4.0"), change(planDigest=DIGEST))
+    sections = data(run(api, "report", "change", "chg-1042", "-o", "json"))["sections"]
+    facts = next(section for section in sections if section["title"] == "Approved plan")["blocks"][0]["facts"]
+    assert facts == {"Digest of the approved plan": DIGEST[:19], "Plan digest, which approvals bind to": DIGEST}
 
 
 def test_a_printed_object_has_both_names_and_the_stored_one_only_the_new() -> None:
