@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:7728942fd8cc11f84ffc022ee45f45c4361e7a0279ee7d6616abf4eb9e393cf5 '
+      'sha256:d3c7e9f0efe1b0550ef92bd233dbf5180d90b1e93c680e157ca5cc9d521434d0 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

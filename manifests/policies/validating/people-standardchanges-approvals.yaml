@@ -370,6 +370,20 @@ spec:
       + ', but the current one is ' + variables.plan + ': review the plan again'
     message: refused by lockflight-people-standardchanges-approvals
     reason: Invalid
+  - expression: |-
+      !variables.judged
+      || (
+        has(object.spec.securityImpact)
+        || !variables.approves
+        || variables.old.exists(e,
+          e.decision == 'Approved' && e.?generation.orValue(0) == variables.generation
+        )
+      )
+    messageExpression: |-
+      'this pattern does not state its impact on security: its author has to set spec.securityImpact, or write none there: kubectl -n '
+      + variables.stack + ' edit lfstd ' + variables.name
+    message: refused by lockflight-people-standardchanges-approvals
+    reason: Invalid
   - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'
     messageExpression: |-
       'your decision is for generation ' + string(variables.entry.?generation.orValue(0))

@@ -188,6 +188,11 @@ LISTS = (
         resource="approvalroles",
         plan=("planDigest",),
         creator_known=True,
+        # Patterns from before the field existed keep their approvals, and a vote that has begun can be completed.
+        open="has(object.spec.securityImpact) || !variables.approves || "
+        "variables.old.exists(e, e.decision == 'Approved' && e.?generation.orValue(0) == variables.generation)",
+        closed_message="'this pattern does not state its impact on security: its author has to set "
+        "spec.securityImpact, or write none there: kubectl -n ' + variables.stack + ' edit lfstd ' + variables.name",
     ),
     *(
         PeopleList(

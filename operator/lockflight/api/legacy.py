@@ -4,7 +4,8 @@ Models translate what they read, so that all other code sees today's spellings. 
 that is stored is rewritten. Entries are never removed: objects and audit records are kept for years.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import Any, Final
@@ -104,6 +105,7 @@ REASONS: Final[Mapping[str, str]] = {
     "AfterPeer": "QueuedBehindPromotion",
     "AsDeclared": "MatchesSpec",
     "Cancelled": "Canceled",
+    "Broken": "BreakGlassOpen",
     "CannotTell": "CannotEvaluate",
     "CatalogueApprovalsMissing": "CatalogApprovalsMissing",
     "CatalogueRejected": "CatalogRejected",
@@ -117,10 +119,12 @@ REASONS: Final[Mapping[str, str]] = {
     "ForeignNamespace": "NamespaceNotAllowed",
     "FreezeAhead": "FreezeStartsTooSoon",
     "GlassMended": "BreakGlassEnded",
+    "Governed": "AcceptingReleases",
     "HelmRecord": "HelmStorageSecret",
     "IllegalStep": "InvalidTransition",
     "InForce": "PoliciesEnforced",
     "LeadTime": "LeadTimeNotMet",
+    "Mended": "BreakGlassEnded",
     "NeverVerifiedHere": "NeverVerifiedInEnvironment",
     "NoChange": "NoMatchingChange",
     "NotGoverned": "EnvironmentInvalid",
@@ -144,6 +148,7 @@ REASONS: Final[Mapping[str, str]] = {
     "TakenOver": "DriftAccepted",
     "TakingBack": "RollingBack",
     "Unauthorised": "Unauthorized",
+    "Upheld": "UpstreamResultsValid",
     "WithdrawnUpstream": "UpstreamResultWithdrawn",
 }
 """Of conditions and gates."""
@@ -274,6 +279,40 @@ def _respelled_key(key: Any, *, old: str, new: str) -> Any:
     return new + key.removeprefix(old) if isinstance(key, str) and key.startswith(f"{old}/") else key
 
 
+# Unauthorized changes. A finding is identified by its text, which was worded differently.
+
+
 def former_record_name(name: str) -> str:
     """The name that the record of an unauthorized change had in earlier versions."""
     return name.replace("unauthorized-", "unauthorised-", 1)
+
+
+def target_of_record(name: str, targets: Iterable[tuple[str, str]]) -> tuple[str, str]:
+    """Environment and application, which audit records of findings had only in the name of their change.
+
+    Both may contain hyphens, so they are looked up in ``targets``. Empty if the name does not tell.
+    """
+    found = {
+        (environment, application)
+        for environment, application in targets
+        if re.fullmatch(rf"unauthorised-{re.escape(f'{environment}-{application}')}(-[0-9]+)?", name)
+    }
+    return found.pop() if len(found) == 1 else ("", "")
+
+
+def translate_finding(text: str) -> str:
+    """The text of a finding in today's words, as far as these say the same."""
+    text = re.sub(r"^the glass was broken ", "emergency access: ", text)
+    return re.sub(r", who broke the glass$", " with emergency access", text)
+
+
+def is_former_finding(text: str, pointer: str, field: str, descriptions: Iterable[str]) -> bool:
+    """Whether an earlier version wrote ``text`` about the difference at ``pointer``, whose readable form is ``field``.
+
+    It wrote pointers for drift, and for pods the field of the container in which something differs.
+    """
+    said = re.sub(r", field manager .*$", "", text).replace(", rendered was ", ", promoted was ")
+    if pointer and said in {f"{place} {what}" for place in (pointer, field) for what in descriptions}:
+        return text.startswith("/") or ", rendered was " in text
+    coarse = re.fullmatch(r"(spec\S+) (is another|is missing|was added)(, with image .*)?", text)
+    return coarse is not None and (field == coarse[1] or field.startswith((f"{coarse[1]}.", f"{coarse[1]}[")))

@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any, Final
 
+from lockflight.api import legacy
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Promotion
@@ -134,7 +135,7 @@ class RecordedChange:
         """The change for tables and programs."""
         spec = self.record.spec
         return {
-            "at": spec.at,
+            "at": f"{_happened_at(self.record):%Y-%m-%dT%H:%M:%SZ}",
             "kind": self.kind.value,
             "stack": spec.stack,
             "environment": self.environment,
@@ -155,10 +156,19 @@ def recorded_changes(
     records: Iterable[AuditRecord], start: datetime, end: datetime, tier: str | None = None
 ) -> tuple[RecordedChange, ...]:
     """All changes in [start, end), in chronological order. With ``tier``, those of that tier or of an unknown one."""
-    ordered = sorted(records, key=lambda r: (r.spec.at, r.spec.stack, r.spec.sequence))
+    ordered = sorted(records, key=lambda r: (_happened_at(r), r.spec.stack, r.spec.sequence))
     context = _Context(ordered)
-    rows = (row for r in ordered if start <= r.spec.instant < end for row in context.rows(r))
+    rows = (row for r in ordered if start <= _happened_at(r) < end for row in context.rows(r))
     return tuple(_joined(row for row in rows if tier is None or row.tier in (None, tier)))
+
+
+def _happened_at(record: AuditRecord) -> datetime:
+    """When it was recorded. An activity that was recorded only after its schedule, as by an upgrade, has its start."""
+    spec = record.spec
+    schedule = spec.facts.get("schedule") if spec.action is AuditAction.STARTED else None
+    if schedule and datetime.fromisoformat(schedule["end"]) < spec.instant:
+        return datetime.fromisoformat(schedule["start"])
+    return spec.instant
 
 
 _MOST_TEXTS: Final = 5
@@ -189,11 +199,14 @@ class _Context:
         self._tiers: dict[tuple[str, str], str] = {}
         self._ends: dict[tuple[str, str], AuditRecord] = {}
         self._reviews: dict[tuple[str, str], AuditRecord] = {}
+        self._targets: set[tuple[str, str, str]] = set()
         for record in records:
             spec = record.spec
             change_key = spec.stack, spec.subject.uid
             if spec.action is AuditAction.RULES_CHANGED and spec.subject.kind == "Environment":
                 self._tiers[spec.stack, spec.subject.name] = str((spec.facts.get("spec") or {}).get("tier", ""))
+            elif spec.action is AuditAction.APPLIED:
+                self._targets.add((spec.stack, str(spec.facts.get("environment")), str(spec.facts.get("application"))))
             elif spec.action is AuditAction.FINISHED:
                 self._ends[change_key] = record
             elif spec.action is AuditAction.REVIEWED:
@@ -262,13 +275,16 @@ class _Context:
 
     def _by_hand(self, record: AuditRecord) -> RecordedChange:
         spec, facts = record.spec, record.spec.facts
-        environment = str(facts.get("environment", ""))
+        environment, application = str(facts.get("environment", "")), str(facts.get("application", ""))
+        if not environment:
+            targets = ((name, deployed) for stack, name, deployed in self._targets if stack == spec.stack)
+            environment, application = legacy.target_of_record(spec.subject.name, targets)
         return RecordedChange(
             record=record,
             kind=RecordedKind.BY_HAND,
             environment=environment,
             tier=self._tier(spec.stack, environment),
-            application=str(facts.get("application", "")),
+            application=application,
             what=f"{facts.get('object')}: {facts.get('what')}",
             change=spec.subject.name,
             type=None,

@@ -1,5 +1,6 @@
 """Compares the audit trail with what Helm deployed and with the objects. The operator seals the result regularly."""
 
+from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -71,11 +72,20 @@ class _RecordedState:
     ended: set[str] = field(default_factory=set)
     accounted: dict[_HelmReleaseKey, int] = field(default_factory=dict)
     """The highest recorded revision of each Helm release."""
+    corrections: Counter[_HelmReleaseKey] = field(default_factory=Counter)
+    """Corrections of drift since then whose records name no revisions, as in format 1. Each can have added one."""
     last: dict[_HelmReleaseKey, tuple[AuditRecord, Mapping[str, Any]]] = field(default_factory=dict)
     """The record of the last finished promotion of each Helm release, with its component."""
     sealed: dict[bytes, AuditRecord] = field(default_factory=dict)
     kept: frozenset[bytes] = frozenset()
     """Identities of records that are only in the archive, so that their content cannot be compared."""
+
+    def account(self, helm_release: _HelmReleaseKey, component: Mapping[str, Any]) -> None:
+        """Note the revision that a record names for a component."""
+        revision = int(component.get("revision") or 0)
+        if revision > self.accounted.setdefault(helm_release, 0):
+            self.accounted[helm_release] = revision
+            del self.corrections[helm_release]
 
 
 def compare(records: Sequence[AuditRecord], observed: ActualState) -> tuple[Finding, ...]:
@@ -104,9 +114,12 @@ def _recorded_state(records: Iterable[AuditRecord]) -> _RecordedState:
         recorded.sealed[identity(spec.subject.uid, spec.action, spec.key)] = record
         if spec.action is AuditAction.DRIFT_CORRECTED:
             for row in spec.facts.get("components") or ():
-                helm_release = (_namespace(spec), str(row.get("helmRelease")))
-                recorded.accounted[helm_release] = max(
-                    recorded.accounted.get(helm_release, 0), int(row.get("revision") or 0)
+                recorded.account((_namespace(spec), str(row.get("helmRelease"))), row)
+            if "components" not in spec.facts:
+                recorded.corrections.update(
+                    (namespace, name)
+                    for namespace, name in recorded.accounted
+                    if namespace == _namespace(spec) and name.startswith(f"{spec.facts.get('application')}-")
                 )
         if spec.subject.kind != "Promotion":
             continue
@@ -120,9 +133,7 @@ def _recorded_state(records: Iterable[AuditRecord]) -> _RecordedState:
             recorded.ended.add(spec.subject.uid)
             for row in spec.facts.get("components") or ():
                 helm_release = (_namespace(spec), str(row.get("helmRelease")))
-                recorded.accounted[helm_release] = max(
-                    recorded.accounted.get(helm_release, 0), int(row.get("revision") or 0)
-                )
+                recorded.account(helm_release, row)
                 if spec.action is AuditAction.FINISHED:
                     recorded.last[helm_release] = (record, row)
     return recorded
@@ -157,7 +168,8 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
         elif _plan(record) != revision.plan:
             problem = f"has plan {revision.plan}, but {record.metadata.name} recorded plan {_plan(record)}"
         elif (
-            revision.revision > recorded.accounted.get(deployment.helm_release_key, 0)
+            revision.revision - recorded.corrections[deployment.helm_release_key]
+            > recorded.accounted.get(deployment.helm_release_key, 0)
             and deployment.helm_release_key not in under_way
         ):
             problem = (

@@ -648,6 +648,15 @@ _PROMOTIONS: dict[str, _Tries] = {
     ),
 }
 _PATTERNS: dict[str, _Tries] = {
+    "does not state its impact on security": (
+        (
+            "approving a pattern that is silent about security",
+            "alice",
+            lambda w, who: w.append_entries(
+                who, w.planned("standardchanges", who="admin", securityImpact=None), entry()
+            ),
+        ),
+    ),
     "you cannot approve as": (
         ("a pattern approved without the right", "nosy", lambda w, who: w.append_entries(who, _pattern(w), entry())),
     ),

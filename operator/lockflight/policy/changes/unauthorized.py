@@ -1,10 +1,11 @@
 """Records of unauthorized changes: one ChangeRequest for each target, to which findings are added while it is open."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from lockflight.api import legacy
 from lockflight.api.change_records import FindingStatus
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment, TargetStatus
@@ -43,6 +44,24 @@ def finding_of(difference: Difference) -> Finding:
         f"{description}{manager}"[:_TEXT],
         difference.by[:253],
     )
+
+
+def continued_finding(difference: Difference, recorded: Collection[Finding]) -> Finding:
+    """Return the finding for a difference: the one in ``recorded`` if an earlier version found it, in its words."""
+    finding = finding_of(difference)
+    if finding in recorded:
+        return finding
+    descriptions = (difference.what, difference.former_what or difference.what)
+    same = (
+        earlier
+        for earlier in recorded
+        if (earlier.object, earlier.by) == (finding.object, finding.by)
+        and (
+            legacy.translate_finding(earlier.what) == finding.what
+            or legacy.is_former_finding(earlier.what, difference.path, difference.field, descriptions)
+        )
+    )
+    return next(same, finding)
 
 
 def record_name(environment: Environment, application: str, number: int) -> str:
@@ -148,4 +167,4 @@ def record_is_full(record: ChangeRequest) -> bool:
 
 
 def _key(row: FindingStatus) -> tuple[str, str, str | None, str]:
-    return row.object, row.what, row.changed_by, row.revision
+    return row.object, legacy.translate_finding(row.what), row.changed_by, row.revision

@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Condition, Tier, condition, find, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftRevert, DriftState, DriftStatus
-from lockflight.policy.changes.unauthorized import Finding, finding_of, finding_outcome
+from lockflight.policy.changes.unauthorized import Finding, continued_finding, finding_outcome
 from lockflight.policy.environments.settings import drift_interval, drift_mode
 from lockflight.policy.live.manifest_comparison import Difference, Drift, drift_status
 from lockflight.policy.promotion.revert_decision import tries_may_reset
@@ -230,7 +230,8 @@ async def record_differences(
         # After a restart, continue with the open findings in the records.
         recorded = _recorded_findings(deps, environment, application)
     since = f"since {deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
-    present = {finding: recorded.get(finding, since) for finding in map(finding_of, differences)}
+    findings = [continued_finding(difference, recorded) for difference in differences]
+    present = {finding: recorded.get(finding, since) for finding in findings}
     last_check = deps.drift.last_check(target)
     complete = complete and not (last_check is not None and isinstance(last_check.drift, PlanProblem))
     deps.drift.record_findings(target, present if complete else {**recorded, **present})

@@ -1,0 +1,253 @@
+"""Everything that a released version stored opens whole, and today's operator continues where that one stopped."""
+
+import asyncio
+import base64
+from collections.abc import Iterator
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from lockflight.api import legacy
+from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.kinds import BY_NAME
+from lockflight.policy.audit.archive import read_record, record_line
+from lockflight.policy.audit.chain import hash_of
+from lockflight.policy.terms import plan
+from lockflight.workflow.audit.archive import Archiver, Retention
+from lockflight.workflow.audit.trail import AuditTrail
+from tests.fakes import FakeArchive
+from tests.stored.fixtures import EVERYTHING, FORMATS, Stored
+from tests.unit.cli.fakes import Clock, FakeApi, data, run
+from tests.workflow.test_drift import look
+from tests.workflow.world import ROOT, FakeWorld
+
+# Clusters and notifiers need Secrets, which the fixtures do not have.
+RUNNING = [each for each in EVERYTHING if not each.name.startswith(("Cluster", "Notifier"))]
+RICH = [each for each in EVERYTHING if each.name[0].islower() or each.name.endswith(("cancelled", "canceled", "back"))]
+
+
+def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
+    if isinstance(value, dict | list):
+        for key, member in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _leaves(member, f"{path}/{key}")
+    elif value is not None:
+        yield path, value
+
+
+def _phases(world: FakeWorld) -> dict[tuple[str, str], object]:
+    return {(o.kind, o.metadata.name): getattr(o.status, "phase", None) for o in world.cluster.everything()}
+
+
+async def _upgraded(stored: Stored) -> FakeWorld:
+    """The cluster after today's operator has started and compared every target."""
+    world = stored.world()
+    await world.restart()
+    for _ in range(6 if stored["helm"] else 0):
+        await look(world)
+    return world
+
+
+def _api(world: FakeWorld, stored: Stored) -> FakeApi:
+    api = FakeApi(*world.cluster.all_raw())
+    api.secrets = {name: [] for name in world.cluster.namespaces}
+    created = min(
+        o["metadata"]["creationTimestamp"] for o in stored["objects"] if o["kind"] == "Release" or not stored["helm"]
+    )
+    for row in stored["helm"]:
+        revision = row["revision"]
+        name, number = revision["helm_release"], revision["revision"]
+        labels = {
+            "name": name,
+            "status": revision["status"],
+            plan.PLAN_LABEL: revision["plan"],
+            plan.PROMOTION_LABEL: revision["promotion_uid"],
+        }
+        # The fixtures have no times of Secrets. This one is late enough for the revision to be compared.
+        at = created if stored["archive"] else stored["now"]
+        secret = {"name": f"sh.helm.release.v1.{name}.v{number}", "labels": labels, "creationTimestamp": at}
+        api.secrets[row["namespace"]].append(secret)
+    return api
+
+
+def _run(world: FakeWorld, api: FakeApi, *arguments: str) -> Any:
+    clock = Clock()
+    clock.now = world.clock.now  # type: ignore[method-assign]
+    result = run(api, *arguments, "-o", "json", clock=clock)
+    assert result.exit_code == 0, result.output
+    assert "cannot be read" not in result.stderr
+    return data(result)
+
+
+@pytest.mark.parametrize("format_", FORMATS)
+def test_every_stored_value_is_read(format_: str) -> None:
+    renamed = {r.old: r.new for r in (*legacy.FIELDS, *legacy.VALUES) if r.old not in ("putBack", "PutBack")}
+    renamed |= legacy.REASONS | legacy.CONDITION_TYPES  # type: ignore[operator]
+    for raw in (obj for each in EVERYTHING if each.format == format_ for obj in each["objects"]):
+        read = BY_NAME[raw["kind"]].model.model_validate(raw).dump()
+        if raw["kind"] == "AuditRecord":
+            assert read["spec"] == raw["spec"]
+            continue
+        values = dict(_leaves(read))
+        for path, value in _leaves({part: raw.get(part, {}) for part in ("spec", "status")}):
+            today = path.replace("/spec/putBack", "/spec/revertDrift").replace("/putBack", "/revert")
+            today = "/".join(renamed.get(step, step) for step in today.split("/"))
+            assert values[today] in (renamed.get(value, value), str(value).replace("+00:00", "Z")), path
+
+
+def test_the_fixtures_have_every_former_spelling() -> None:
+    text = str([each["objects"] for each in EVERYTHING])
+    assert [r for r in (*legacy.FIELDS, *legacy.VALUES) if f"'{r.old}'" not in text] == []
+
+
+@pytest.mark.parametrize("stored", RUNNING, ids=str)
+async def test_an_upgrade_deploys_nothing_and_records_nothing_again(stored: Stored) -> None:
+    before = stored.world()
+    world = await _upgraded(stored)
+    assert world.helm.calls == []
+    # An approval that has not begun may be asked for the impact on security, which format 1 did not require.
+    moved = {name: phase for name, phase in _phases(world).items() if _phases(before).get(name, "new") != phase}
+    assert [
+        name for name, phase in moved.items() if (_phases(before).get(name), phase) != ("Authorize", "Assess")
+    ] == []
+    records, old = world.records(), before.records()
+    assert [r for r in old if r not in records] == []
+    # Format 1 did not record the start of activities.
+    assert [(r.spec.action, r.spec.key) for r in records if r not in old and r.spec.action != "Started"] == []
+    for change in (obj for obj in before.cluster.everything() if obj.kind == "ChangeRequest"):
+        findings = (await world.status("ChangeRequest", change.metadata.name)).get("findings")
+        assert findings == (await before.status("ChangeRequest", change.metadata.name)).get("findings")
+    assert _run(world, _api(world, stored), "audit", "verify")["findings"] == []
+
+
+@pytest.mark.parametrize("stored", RICH, ids=str)
+def test_packs_checkpoints_and_reports_open(stored: Stored, tmp_path: Path) -> None:
+    for name, text in {**stored["pack"], "../key.pem": stored["key"], "../checkpoint": stored["checkpoint"]}.items():
+        path = tmp_path / "pack" / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(base64.b64decode(text) if name.endswith(".sig") else text.encode())
+    world, key = stored.world(), ("--key", str(tmp_path / "key.pem"))
+    api = _api(world, stored)
+    assert _run(world, api, "audit", "verify-pack", str(tmp_path / "pack"), *key)["signed"] is True
+    _run(world, api, "audit", "verify", "--checkpoint", str(tmp_path / "checkpoint"), *key)
+    _run(world, api, "audit", "export", "--to", str(tmp_path / "again"))
+    _run(world, api, "audit", "verify-pack", str(tmp_path / "again"))
+    assert "unreadable" not in _run(world, api, "board")
+    reports = {"ChangeRequest": "change", "Release": "release", "Environment": "environment"}
+    for obj in stored["objects"]:
+        if obj["kind"] in reports:
+            assert _run(world, api, "report", reports[obj["kind"]], obj["metadata"]["name"])["sections"]
+
+
+@pytest.mark.parametrize("format_", FORMATS)
+async def test_an_archive_is_read_and_continued(format_: str, tmp_path: Path) -> None:
+    stored = Stored(format_, "partly archived")
+    lines = {name: line.encode() for name, line in stored["archive"].items()}
+    assert {name: record_line(read_record(name, line)) for name, line in lines.items()} == lines
+    world, archive = await _upgraded(stored), FakeArchive()
+    assert world.records()[0].spec.sequence > 1
+    for name, line in lines.items():
+        await archive.put(name, line, world.clock.now())
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_bytes(line)
+    await world.freeze("another")
+    await world.settle()
+    await Archiver(
+        world.process.deps, AuditTrail(world.cluster, world.clock, ROOT, archive), archive, Retention()
+    ).round()
+    assert len(await archive.names("records/")) == len(lines) + 1
+    command = ("audit", "verify", "--archive", str(tmp_path))
+    (chain,) = (await asyncio.to_thread(_run, world, _api(world, stored), *command))["stacks"]
+    assert chain["from"] == 1
+
+
+@pytest.mark.parametrize("format_", FORMATS)
+async def test_a_further_edit_by_hand_is_added_to_the_open_record(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "edited by hand"))
+    edited = world.helm.mutate
+    world.helm.mutate = lambda obj: {**edited(obj), "spec": {**edited(obj)["spec"], "replicas": 7}}
+    for _ in range(12):
+        await look(world)
+    (record,) = (obj for obj in world.cluster.everything() if obj.metadata.name.startswith("unauthori"))
+    findings = (await world.status("ChangeRequest", record.metadata.name))["findings"]
+    assert [("image" in row["what"], "settled" in row) for row in findings] == [
+        (True, False),
+        (False, True),
+        (False, False),
+    ]
+    assert "replicas is 7" in findings[-1]["what"]
+
+
+@pytest.mark.parametrize("format_", FORMATS)
+def test_the_population_names_the_target_of_an_edit_by_hand(format_: str) -> None:
+    stored = Stored(format_, "drift reverted on request")
+    world, period = stored.world(), ("--from", "2026-12-01", "--to", "2026-12-01", "--tier", "Production")
+    rows = _run(world, _api(world, stored), "audit", "population", *period)["changes"]
+    assert [(row["kind"], row["environment"], row["application"]) for row in rows] == [
+        (kind, "production", "payments") for kind in ("Deployment", "By hand", "Revert")
+    ]
+
+
+async def test_an_activity_that_is_recorded_by_the_upgrade_is_listed_when_it_took_place() -> None:
+    stored = Stored("format-1", "ChangeRequest of an exercise that goes on")
+    world = stored.world()
+    world.clock.advance(timedelta(days=100))
+    await world.restart()
+    rows = _run(world, _api(world, stored), "audit", "population", "--from", "2026-12-01", "--to", "2026-12-31")
+    assert [row["kind"] for row in rows["changes"]] == ["Activity"]
+
+
+def test_a_correction_of_drift_without_revisions_accounts_for_only_one() -> None:
+    stored = Stored("format-1", "drift corrected")
+    api = _api(stored.world(), stored)
+    secrets = api.secrets["payments-integration"]
+    secrets.append({**secrets[-1], "name": "sh.helm.release.v1.payments-app.v3"})
+    (finding,) = data(run(api, "audit", "verify", "-o", "json"))["findings"]
+    assert "revision 3 is newer than the last recorded" in finding["message"]
+
+
+@pytest.mark.parametrize("format_", FORMATS)
+async def test_a_standard_change_stays_usable(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "standard change"))
+    release = await world.release("1.0.1", values={"app": {"greeting": "1.0.0"}})
+    await world.change("std", release, "HelmRollback", type="Standard", standardChangeRef={"name": "patch"})
+    promotion = await world.promote(release, "production")
+    await world.settle()
+    assert await world.phase(promotion) == "Succeeded"
+
+
+@pytest.mark.parametrize("format_", FORMATS)
+async def test_an_approval_that_waited_for_a_freeze_is_used(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "approved and waiting"))
+    await world.delete("FreezeWindow", "stop")
+    await world.settle()
+    assert await world.phase("payments-1.0.0-production") == "Succeeded"
+
+
+@pytest.mark.parametrize("format_", FORMATS)
+async def test_the_next_edit_of_a_rule_is_recorded_without_the_renamings(format_: str) -> None:
+    for name, environment in (("standard change", "production"), ("data classes", "integration")):
+        world = await _upgraded(Stored(format_, name))
+        await world.edit("Environment", environment, timeout="20m")
+        await world.settle()
+        assert world.records(AuditAction.RULES_CHANGED)[-1].spec.facts["diff"] == [{"path": "/timeout", "to": "20m"}]
+
+
+async def test_data_classes_in_the_former_spelling_pass_the_gate() -> None:
+    world = await _upgraded(Stored("format-1", "data classes"))
+    components = (await world.raw("Release", "payments-1.0.0"))["spec"]["components"]
+    promotion = await world.promote(await world.release("1.1.0", components=components), "integration")
+    await world.settle()
+    assert await world.phase(promotion) == "Succeeded"
+
+
+def test_respelling_a_record_is_an_edit() -> None:
+    (raw,) = (
+        o for o in Stored("format-1", "Promotion was taken back")["objects"] if o["spec"].get("action") == "TakenBack"
+    )
+    spec = AuditRecord.model_validate(raw).spec
+    assert (spec.action, hash_of(spec)) == (AuditAction.ROLLED_BACK, spec.hash)
+    respelled = AuditRecord.model_validate({**raw, "spec": {**raw["spec"], "action": "RolledBack"}}).spec
+    for edited in (respelled, spec.with_fields(facts={}), spec.with_fields(action=AuditAction.FINISHED)):
+        assert hash_of(edited) != spec.hash
