@@ -53,6 +53,10 @@ spec:
       name: Plan
       priority: 1
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Readable")].status
+      name: Readable
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date

@@ -37,6 +37,10 @@ spec:
     - jsonPath: .spec.end
       name: Until
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Readable")].status
+      name: Readable
+      priority: 1
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date

@@ -4,7 +4,7 @@ import base64
 import binascii
 import re
 from collections import OrderedDict, defaultdict
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Any, Protocol
@@ -50,6 +50,8 @@ class KubeCluster:
     cache."""
 
     def __init__(self, client: KubeClient, clock: Clock) -> None:
+        self.on_unreadable: Callable[[str, Mapping[str, Any]], None] = lambda *_: None
+        """Gets kind and content of each object that a list leaves out. The watch may not have reported it yet."""
         self._client = client
         self._clock = clock
         self._live = LiveObjects(client)
@@ -77,8 +79,10 @@ class KubeCluster:
             self._large_lists.pop(path, None)
         objects: list[AnyObject] = []
         async for item in self._client.all_items(path, {"labelSelector": selector} if selector else {}):
-            with suppress(ValidationError):
+            try:
                 objects.append(_parsed(kind, item))
+            except ValidationError:
+                self.on_unreadable(kind, item)
         if not selector and sum(len(o.status.targets) for o in objects if isinstance(o, Environment)) >= _MANY_TARGETS:
             self._large_lists[path] = tuple(objects)
         return tuple(objects)

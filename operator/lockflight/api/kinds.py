@@ -57,6 +57,7 @@ def _ready(kind: str, field: str) -> str:
     return f'.status.conditions[?(@.type=="{kind}")].{field}'
 
 
+_READABLE = Column("Readable", _ready("Readable", "status"), priority=1)
 _AGE = Column("Age", ".metadata.creationTimestamp", "date")
 
 ENVIRONMENT = Kind(
@@ -104,6 +105,7 @@ PROMOTION = Kind(
         Column("Waits for", ".status.waitsFor", priority=1),
         Column("Change", ".status.change", priority=1),
         Column("Plan", ".status.plan.digest", priority=1),
+        _READABLE,
         _AGE,
     ),
 )
@@ -122,6 +124,7 @@ CHANGE_REQUEST = Kind(
         Column("Schedule", ".spec.schedule.start", priority=1),
         Column("Waits for", ".status.waitsFor", priority=1),
         Column("Plan", ".status.planDigest", priority=1),
+        _READABLE,
         _AGE,
     ),
 )
@@ -169,6 +172,7 @@ DELEGATION = Kind(
         Column("Roles", ".spec.roles"),
         Column("Phase", ".status.phase"),
         Column("Until", ".spec.end"),
+        _READABLE,
         _AGE,
     ),
 )

@@ -1,6 +1,8 @@
 """Every condition type, gate name and reason in one place: people search for them, programs match on them."""
 
 # Condition types
+READABLE = "Readable"
+AUDIT_TRAIL_READABLE = "AuditTrailReadable"
 READY = "Ready"
 SUCCEEDED = "Succeeded"
 RECONCILING = "Reconciling"
@@ -347,6 +349,7 @@ DRAFT_REFUSED = "DraftRefused"
 DRIFT_CORRECTION = "DriftCorrection"
 HELM_LOCK_CLEARED = "HelmLockCleared"
 OBJECT_UNREADABLE = "ObjectUnreadable"
+RECORD_UNREADABLE = "RecordUnreadable"
 PODS_NOT_READY = "PodsNotReady"
 PROMOTION_DELETED = "PromotionDeleted"
 REMOVAL_FAILED = "RemovalFailed"

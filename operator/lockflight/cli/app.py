@@ -5,7 +5,7 @@ import shlex
 import sys
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -33,6 +33,8 @@ class App:
     terminal: Callable[[], bool] = lambda: sys.stdin.isatty() and sys.stdout.isatty()
     """Whether input and output are a terminal, so that the command can ask questions."""
     server: "Api | None" = None
+    unreadable: dict[tuple[str, str, str], str] = field(default_factory=dict)
+    """The problems of objects that lists have left out so far, by kind, namespace, and name."""
 
     @property
     def api(self) -> "Api":

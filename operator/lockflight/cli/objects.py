@@ -1,6 +1,6 @@
 """Reads, writes, and waits for Lockflight objects, and warns if no operator processes them."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 from difflib import get_close_matches
 from typing import Any, TypeVar
@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from lockflight.api import legacy
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.cluster import Cluster
-from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, CREATOR_GROUPS_ANNOTATION, EDITORS_ANNOTATION
+from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, CREATOR_GROUPS_ANNOTATION, EDITORS_ANNOTATION, listed
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -18,6 +18,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
 from lockflight.api.standardchange import StandardChange
+from lockflight.api.unreadable import advice, parse_known_fields
 from lockflight.cli import output
 from lockflight.cli.app import App
 from lockflight.cli.client import Manifest
@@ -45,7 +46,23 @@ def kind_of(model: type[AnyObject]) -> Kind:
 
 
 def parse(model: type[T], manifest: Manifest) -> T:
-    """Convert a manifest to a model. Raises CliError if this version does not support it."""
+    """Convert a manifest to a model, with a warning if it has fields of a newer version. Raises CliError."""
+    obj, unknown = _parse(model, manifest)
+    _note_unknown_fields(model, {obj.metadata.name: unknown} if unknown else {})
+    return obj
+
+
+def _note_unknown_fields(model: type[T], unknown: Mapping[str, Sequence[str]]) -> None:
+    """One warning for all objects, which are given by name with the paths of their unknown fields."""
+    if unknown:
+        fields = listed(sorted({path for paths in unknown.values() for path in paths}), 80)
+        note(
+            f"{model.__name__} {listed(sorted(unknown))}: this lockflight does not know {fields}, so what it shows "
+            "may be incomplete or wrong: upgrade it"
+        )
+
+
+def _parse(model: type[T], manifest: Manifest) -> tuple[T, Sequence[str]]:
     from pydantic import ValidationError
 
     if manifest.get(TOO_DEEP):
@@ -53,12 +70,12 @@ def parse(model: type[T], manifest: Manifest) -> T:
         msg = f"{model.__name__} {name} is nested more than {MOST_LEVELS} levels deep: simplify or delete it"
         raise CliError(msg)
     try:
-        return model.model_validate(manifest, extra="ignore")
-    except ValidationError as problem:
-        name = manifest.get("metadata", {}).get("name", "?")
-        problem_text = f"{model.__name__} {name} cannot be read ({first_problem(problem)})"
-        msg = f"{problem_text}: is this lockflight older than the operator?"
-        raise CliError(msg) from problem
+        return parse_known_fields(model, manifest)
+    except ValidationError as error:
+        namespace, name = (manifest.get("metadata", {}).get(field, "?") for field in ("namespace", "name"))
+        what_to_do = advice(model.__name__, namespace, name, error, "this lockflight")
+        msg = f"{model.__name__} {name} cannot be read ({first_problem(error)}): {what_to_do}"
+        raise CliError(msg) from error
 
 
 def get(app: App, model: type[T], name: str) -> T:
@@ -89,11 +106,20 @@ def list_all(app: App, model: type[T], namespace: str | None, selector: str | No
     ``selector`` is a label selector.
     """
     objects: list[T] = []
+    unknown: dict[str, Sequence[str]] = {}
     for item in app.api.list(kind_of(model), namespace, selector):
+        meta = item["metadata"]
         try:
-            objects.append(parse(model, item))
-        except CliError as problem:
-            note(f"skipped: {problem}")
+            obj, fields = _parse(model, item)
+        except CliError as error:
+            key = (model.__name__, meta.get("namespace", ""), meta["name"])
+            if key not in app.unreadable:
+                note(f"skipped: {error}")
+            app.unreadable[key] = str(error)
+            continue
+        objects.append(obj)
+        unknown |= {meta["name"]: fields} if fields else {}
+    _note_unknown_fields(model, unknown)
     return sorted(objects, key=lambda o: (o.metadata.namespace, o.metadata.name))
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import timedelta
+from pathlib import PurePosixPath
 from zoneinfo import ZoneInfo
 
 import click
@@ -15,6 +16,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.api.standardchange import StandardChange
+from lockflight.api.unreadable import stack_of_record
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.records import archive_options, records
@@ -151,8 +153,10 @@ def _records(app: App, stack: str, root: str, archive: Archive | None) -> Sequen
         raise
     except CliError:
         return None
-    if unreadable:
-        msg = f"record {unreadable[0].record} {unreadable[0].message}: see lockflight audit verify"
+    # Names in the archive are paths.
+    own = [f for f in unreadable if stack == root or stack_of_record(PurePosixPath(f.record).name) in (stack, root)]
+    if own:
+        msg = f"record {own[0].record} {own[0].message}: see lockflight -n {stack} audit verify"
         raise CliError(msg)
     namespaces = chains if stack == root else dict.fromkeys((stack, root))
     return [record for namespace in namespaces for record in chains.get(namespace, [])]

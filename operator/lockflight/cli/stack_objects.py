@@ -180,7 +180,7 @@ def read_stack(app: App, root: str) -> StackObjects:
         *list_all(app, Delegation, stack),
         *shared,
     ]
-    return StackObjects(stack, root, objects, app.now(), ClusterReader(app.api))
+    return StackObjects(stack, root, objects, app.now(), ClusterReader(app.api), unreadable=app.unreadable)
 
 
 def _shared(app: App, model: type[T], root: str, left_out: list[str]) -> Sequence[T]:

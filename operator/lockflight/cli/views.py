@@ -1,18 +1,26 @@
 """``board``, ``why``, and ``diff``: show what runs where, what a promotion waits for, and what a change modifies."""
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
+from typing import Any
 from zoneinfo import ZoneInfo
 
 import click
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePlan, ChangeRequest
+from lockflight.api.common import find
 from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.kinds import AUDIT_RECORD, Living
 from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.standardchange import StandardChange
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import Command, NotFoundError
+from lockflight.cli.commands import Command, ForbiddenError, NotFoundError
 from lockflight.cli.objects import get, list_all, note_missing_operator
 from lockflight.cli.options import change_argument, promotion_argument, root_option
 from lockflight.cli.stack_objects import zone_of_stack
@@ -38,13 +46,17 @@ def board(app: App, *, all_namespaces: bool, by_cluster: bool, root: str) -> Non
     version is shown until another one is promoted.
     """
     namespace = None if all_namespaces else app.namespace
-    listed = stacks(
-        list_all(app, Environment, namespace), list_all(app, Release, namespace), list_all(app, Promotion, namespace)
-    )
+    environments, releases = list_all(app, Environment, namespace), list_all(app, Release, namespace)
+    promotions = list_all(app, Promotion, namespace)
+    listed = stacks(environments, releases, promotions)
+    unreadable = _unreadable(app, namespace, root, [*environments, *releases, *promotions])
     if app.as_data:
-        output.show_data(app, {"stacks": [stack.dump() for stack in listed]})
+        rows = [dict(zip(_UNREADABLE_HEADERS, row, strict=True)) for row in unreadable]
+        output.show_data(app, {"stacks": [stack.dump() for stack in listed]} | ({"unreadable": rows} if rows else {}))
         return
-    if not listed:
+    for *_, problem in unreadable:
+        output.line(f"Unreadable: {problem}")
+    if not listed and not unreadable:
         output.note(
             "no environments in this namespace: choose a stack with -n or -A, or create one: lockflight stack init NAME"
         )
@@ -59,6 +71,30 @@ def board(app: App, *, all_namespaces: bool, by_cluster: bool, root: str) -> Non
             output.heading(stack.name)
         _show_board(app, stack)
     note_missing_operator(app, root)
+
+
+_UNREADABLE_HEADERS = ("kind", "namespace", "name", "problem")
+
+
+def _unreadable(app: App, namespace: str | None, root: str, objects: list[Living]) -> list[tuple[str, ...]]:
+    """What this program or the operator cannot read in the stacks, or among the rules for all stacks."""
+    places: list[tuple[Any, str | None]] = [
+        (model, namespace) for model in (ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange)
+    ]
+    if namespace not in (None, root):
+        places += [(model, root) for model in (Environment, FreezeWindow, ReleaseCalendar)]
+    for model, place in places:
+        with suppress(ForbiddenError):
+            objects += list_all(app, model, place)
+    rows = dict(app.unreadable)
+    for obj in objects:
+        meta = obj.metadata
+        if marked := find(obj.status.conditions, reasons.READABLE):
+            rows[obj.kind, meta.namespace, meta.name] = f"{obj.kind} {meta.name}: {marked.message}"
+        trail = find(obj.status.conditions, reasons.AUDIT_TRAIL_READABLE)
+        if trail is not None and trail.status == "False":
+            rows[AUDIT_RECORD.name, meta.namespace, ""] = trail.message
+    return sorted((*key, problem) for key, problem in rows.items())
 
 
 def _show_clusters(stacks: Sequence[Stack]) -> None:

@@ -35,6 +35,7 @@ from lockflight.workflow.live.compare import compare_soon
 from lockflight.workflow.notifications import channel as notifier_channel
 from lockflight.workflow.promotion import reconcile as promotion_reconcile
 from lockflight.workflow.promotion.reconcile import interrupt
+from lockflight.workflow.runtime import unreadable
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key, key_of
 from lockflight.workflow.runtime.store import Store, is_open
@@ -136,6 +137,8 @@ class Enqueuer:
     def everything(self) -> None:
         """Add all unfinished objects, at startup."""
         self._add_with_namespaces(unfinished(self._deps))
+        for key in self._deps.store.unreadable_objects:
+            self._queue.add(key)
 
     def resync(self) -> None:
         """Add unfinished objects again, because rights, ConfigMaps, and Secrets change without a watch event.
@@ -173,7 +176,7 @@ def unfinished(deps: Deps) -> Iterator[AnyObject]:
     """The objects whose status can still change."""
     for kind in KINDS:
         for obj in deps.store.list(kind.model):
-            if not _finished(obj):
+            if not _finished(obj) or (not isinstance(obj, AuditRecord) and unreadable.is_marked(obj)):
                 yield obj
 
 
@@ -265,7 +268,9 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
                     if key.kind == Cluster.__name__ and key.namespace == deps.options.root_namespace:
                         await cluster.forget(deps, key.name)
                     await trail.seal_deleted_rule(deps, key)
-                    return None
+                    return await unreadable.mark(deps, key)
+                if not isinstance(obj, AuditRecord):
+                    obj = await unreadable.unmark(deps, obj)
                 next_check = await _reconcile_object(deps, obj)
             await trail.seal_rule(deps, obj)
             await _guard_from_pruning(deps, key)

@@ -14,12 +14,13 @@ from pydantic import ValidationError
 from lockflight.api.common import API_VERSION, GROUP, VERSION, Meta
 from lockflight.api.kinds import BY_NAME, LIVING, AnyObject
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
+from lockflight.api.unreadable import advice
 from lockflight.handlers.kopf_runtime import log_in
 from lockflight.policy.access.guard import namespace_of
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock, Metrics
 from lockflight.workflow.runtime.keys import NAMESPACE, Key, key_of
-from lockflight.workflow.runtime.store import LiveStore, newer
+from lockflight.workflow.runtime.store import LiveStore, UnreadableStatus, newer
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +91,7 @@ class Intake:
         if stored_version is not None and not newer(version, stored_version):
             return
         if raw.get(TOO_DEEP):
-            self._broken(key, metadata, f"it is nested deeper than {MOST_LEVELS} levels")
+            self._broken(key, raw, f"it is nested deeper than {MOST_LEVELS} levels")
             return
         if kind == NAMESPACE:
             self._others[key] = version
@@ -100,14 +101,20 @@ class Intake:
             # Items in a list have no kind and apiVersion of their own.
             obj = BY_NAME[kind].model.model_validate({"apiVersion": API_VERSION, "kind": kind, **raw})
         except ValidationError as problem:
-            self._broken(key, metadata, explain(problem))
+            self._broken(key, raw, explain(problem), problem)
             return
         self._others.pop(key, None)
         self._store.put(obj)
 
-    def _broken(self, key: Key, metadata: Raw, problem: str) -> None:
-        self._others[key] = str(metadata.get("resourceVersion", ""))
-        if self._store.put_broken(key, problem):
+    def _broken(self, key: Key, raw: Raw, problem: str, error: ValidationError | None = None) -> None:
+        metadata = raw["metadata"]
+        version = self._others[key] = str(metadata.get("resourceVersion", ""))
+        status = None
+        if key.kind in BY_NAME:
+            problem += f"; {advice(key.kind, key.namespace, key.name, error, 'the operator')}"
+            conditions = None if error is None else (raw.get("status") or {}).get("conditions") or ()
+            status = UnreadableStatus(version, metadata.get("generation", 0), conditions)
+        if self._store.put_broken(key, problem, status):
             log.warning("an object cannot be parsed and is ignored", key=str(key), problem=problem)
             if key.kind in BY_NAME:
                 identity = Meta(name=key.name, namespace=key.namespace, uid=str(metadata.get("uid", "")))

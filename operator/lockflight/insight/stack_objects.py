@@ -42,6 +42,7 @@ from lockflight.workflow.gather.snapshot import (
     releases_in_production,
 )
 from lockflight.workflow.runtime.deps import Options
+from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.store import Store
 
 
@@ -83,12 +84,23 @@ class StackObjects:
     """Stores objects like the operator does, so that the same code selects changes, calendars, and so on."""
 
     def __init__(
-        self, stack: str, root: str, objects: Iterable[AnyObject], now: datetime, reader: Reader | None = None
+        self,
+        stack: str,
+        root: str,
+        objects: Iterable[AnyObject],
+        now: datetime,
+        reader: Reader | None = None,
+        *,
+        unreadable: Mapping[tuple[str, str, str], str] | None = None,
     ) -> None:
-        """``objects`` are from the stack and from the operator's namespace ``root``."""
+        """``objects`` are from the stack and from the operator's namespace ``root``.
+
+        ``unreadable`` has the problems of those that are left out, by kind, namespace, and name.
+        """
         self._objects, self._now, self._reader = tuple(objects), now, reader or Reader()
         persons = persons_of(obj for obj in self._objects if isinstance(obj, Environment))
         self.stack, self.store, self.options = stack, Store(), Options(root_namespace=root, persons=persons)
+        self.store.unreadable_objects |= {Key(*key): problem for key, problem in (unreadable or {}).items()}
         for obj in self._objects:
             self.store.put(obj)
         namespace = self._reader.namespace(stack)

@@ -24,6 +24,7 @@ from lockflight.api.notifier import Notifier
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.schema import METADATA_LIST, TOO_DEEP
+from lockflight.api.unreadable import advice
 from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 
@@ -196,7 +197,9 @@ def _parsed(model: type[T], content: Mapping[str, Any]) -> T:
     try:
         return model.model_validate({"apiVersion": API_VERSION, "kind": model.__name__, **content}, extra="ignore")
     except ValidationError as problem:
-        msg = f"{model.__name__} {name} cannot be read: is this web server older than the operator?"
+        namespace = content.get("metadata", {}).get("namespace", "?")
+        what_to_do = advice(model.__name__, namespace, name, problem, "this web server")
+        msg = f"{model.__name__} {name} cannot be read: {what_to_do}"
         raise RefusedError(msg) from problem
 
 

@@ -66,6 +66,7 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import truncate, write_status
 from lockflight.workflow.runtime.store import are_identical
+from lockflight.workflow.runtime.unreadable import trail_condition
 
 
 def upstream_withdrawn_condition(
@@ -134,6 +135,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     admission = _admission_condition(deps, environment)
     break_glass = break_glass_condition(deps, environment, environment.status.conditions)
     held_up = upstream_withdrawn_condition(deps, environment, effective, rows)
+    trail = trail_condition(deps, environment, environment.status.conditions)
     stage = tuple(deps.store.list(Environment, stack))
     needs = (
         ()
@@ -147,7 +149,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "observed_generation": generation,
                 "conditions": merge(
                     environment.status.conditions,
-                    [ready, *approved, *filter(None, [configured, admission, break_glass, held_up])],
+                    [ready, *approved, *filter(None, [configured, admission, break_glass, held_up, trail])],
                 ),
                 "inputs": entry_requirements(effective),
                 "outputs": exit_requirements(effective),

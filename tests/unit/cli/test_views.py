@@ -241,16 +241,19 @@ def test_untrusted_text_cannot_forge_output() -> None:
     assert not any(line.startswith("  ✓") for line in shown.splitlines())
 
 
-def test_unknown_fields_of_a_newer_operator_are_ignored() -> None:
+def test_unknown_fields_of_a_newer_operator_are_named() -> None:
     newer = promotion("2.4.0", "uat", novelty={"a": 1})
-    assert run(FakeApi(newer), "why", "payments-2.4.0-uat").exit_code == 0
+    for command in (("why", "payments-2.4.0-uat"), ("board",)):
+        result = run(FakeApi(newer), *command)
+        assert result.exit_code == 0
+        assert "Promotion payments-2.4.0-uat: this lockflight does not know status.novelty" in result.stderr
 
 
 def test_an_unreadable_object_is_reported_in_one_line() -> None:
     broken = obj("Promotion", "broken", {"releaseRef": {}})
     result = run(FakeApi(broken), "why", "broken")
     assert result.exit_code == 1
-    assert "older than the operator" in result.stderr
+    assert "correct it with kubectl -n payments edit lfpromo broken" in result.stderr
     assert len(result.stderr.splitlines()) == 1
 
 

@@ -183,4 +183,5 @@ def test_an_unreadable_object_gets_one_event() -> None:
         intake.on_update(
             "Release", {"metadata": identity | {"resourceVersion": version}, "lockflight.dev/too-deep": True}
         )
-    assert told == [("Release", "deep", "it is nested deeper than 128 levels")]
+    advice = "correct it with kubectl -n payments edit lfrel deep, or delete it"
+    assert told == [("Release", "deep", f"it is nested deeper than 128 levels; {advice}")]

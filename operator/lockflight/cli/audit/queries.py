@@ -201,6 +201,11 @@ def overview(
     deliver(app, report, delivery, zone, period=period, signatures=("Prepared by", "Internal audit"))
 
 
+def _note_left_out(unreadable: Sequence[Finding]) -> None:
+    for finding in unreadable:
+        output.note(f"skipped: {finding.record}: {finding.message}")
+
+
 def _read_period(
     app: App, root: str, archive: Archive | None, begin: datetime, finish: datetime
 ) -> tuple[view.Period, SharedRecords]:
@@ -240,7 +245,8 @@ def _quarter(text: str | None, now: datetime, zone: ZoneInfo) -> tuple[datetime,
 @pass_app
 def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     """Show who approved a change, on which evidence, and its result."""
-    chains, _ = records(app, root, archive)
+    chains, unreadable = records(app, root, archive)
+    _note_left_out(unreadable)
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
     selected = chains if app.namespace == root else {app.namespace: chains.get(app.namespace, [])}
     matching = records_of_change((r for chain in selected.values() for r in chain), app.namespace, change)
@@ -281,7 +287,8 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
 def rules(app: App, environment: str, day: str, root: str, archive: Archive | None) -> None:
     """Show which version of each rule applied to an environment at a given time, and who approved it."""
     instant = parse_time(day, last=True)
-    chains, _ = records(app, root, archive)
+    chains, unreadable = records(app, root, archive)
+    _note_left_out(unreadable)
     # The last record of a rule may only be in the archive.
     missing_records = left({stack: chains.get(stack, []) for stack in dict.fromkeys((app.namespace, root))})
     if missing_records:

@@ -16,9 +16,10 @@ from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
+from lockflight.api.unreadable import advice, stack_of_record
 from lockflight.cli.app import App
 from lockflight.cli.commands import CliError, UnreachableError
-from lockflight.cli.objects import list_all
+from lockflight.cli.objects import first_problem, list_all
 from lockflight.insight.audit import join_chains
 from lockflight.insight.views.audit import Checked, Observed, check_chain
 from lockflight.policy.audit.archive import read_record, stack_folder
@@ -109,7 +110,8 @@ def _run(coroutine: Coroutine[Any, Any, T]) -> T:
 def records(app: App, root: str, archive: Archive | None = None) -> tuple[dict[str, list[AuditRecord]], list[Finding]]:
     """The records of every stack in order, and unreadable ones. Raises CliError.
 
-    With an ``archive``, also returns records that are only there, and differences from the cluster.
+    With ``-n``, unreadable records are those of that stack and of the operator. With an ``archive``, also returns
+    records that are only there, and differences from the cluster.
     """
     chains, findings = _in_cluster(app, root)
     if archive is None:
@@ -134,9 +136,10 @@ def _in_cluster(app: App, root: str) -> tuple[dict[str, list[AuditRecord]], list
         try:
             record = AuditRecord.model_validate(item)
         except ValidationError as problem:
-            first = problem.errors()[0]
-            message = f"cannot be read: {'.'.join(map(str, first['loc']))}: {first['msg']}"
-            unreadable.append(Finding(Flaw.UNREADABLE, name, message))
+            if app.chosen_namespace in (None, root) or stack_of_record(name) in (app.chosen_namespace, root):
+                what_to_do = advice(AUDIT_RECORD.name, root, name, problem, "this lockflight")
+                message = f"cannot be read ({first_problem(problem)}): {what_to_do}"
+                unreadable.append(Finding(Flaw.UNREADABLE, name, message))
             continue
         chains[record.spec.stack].append(record)
     for chain in chains.values():

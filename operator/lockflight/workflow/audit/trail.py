@@ -71,6 +71,8 @@ class _Chain:
     compared_up_to: int = 0
     compared: bool = False
     """Whether the archive was asked for later records."""
+    problem: str = ""
+    """Why nothing can be added."""
     began: datetime | None = None
     sealed: set[bytes] = field(default_factory=set)
     rules: dict[tuple[str, str, str], SealedRule] = field(default_factory=dict)
@@ -103,8 +105,9 @@ class _Chain:
         """Add what the record says about earlier records, which are only in the archive."""
         try:
             link = link_of(spec)
-        except ValueError as problem:
-            raise UnreachableError(str(problem)) from problem
+        except ValueError as error:
+            self.problem = str(error)
+            return
         if link is None or (self.link is not None and self.link.up_to.sequence > link.up_to.sequence):
             return
         self.link = link
@@ -154,7 +157,7 @@ class AuditTrail:
         return {
             stack: Span(chain.first, chain.head, chain.link, chain.hold, chain.compared_at, chain.compared_up_to)
             for stack, chain in (self._chains or {}).items()
-            if chain.first
+            if chain.first and not chain.problem
         }
 
     async def pruned(self, stack: str, first: int) -> None:
@@ -211,6 +214,8 @@ class AuditTrail:
 
     async def _write(self, stack: str, chain: _Chain, entry: AuditEntry) -> None:
         while not entry.is_among(chain.sealed):
+            if chain.problem:
+                raise UnreachableError(chain.problem)
             spec = next_record(stack, chain.head, attributed(entry, self._persons), self._clock.now())
             if await self._hub.create(record_manifest(spec, self._root)) is not None:
                 chain.add(spec)

@@ -178,8 +178,7 @@ def apply_baseline(
     )
     namespaces = (environment.metadata.namespace, context.options.root_namespace)
     unread = sorted(
-        f"{key} cannot be read ({problem}): fix it"
-        for key, problem in context.store.unreadable(_RULES, *namespaces).items()
+        f"{key} cannot be read: {problem}" for key, problem in context.store.unreadable(_RULES, *namespaces).items()
     )
     stack_namespace = context.store.namespace(environment.metadata.namespace)
     unheld = separation_unenforced(effective, stack_namespace.labels if stack_namespace else {})

@@ -7,7 +7,7 @@ import operator
 from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import TypeVar, cast
+from typing import Any, NamedTuple, TypeVar, cast
 
 from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.common import STACK_LABEL
@@ -41,6 +41,15 @@ _APPLICATIONS = "applications"
 _NAMESPACES_OF_STACK = "namespaces of a stack"
 
 
+class UnreadableStatus(NamedTuple):
+    """What is needed to write the conditions of an object that does not parse."""
+
+    version: str
+    generation: int
+    conditions: Sequence[Mapping[str, Any]] | None
+    """None if not even they could be read."""
+
+
 class Store:
     """Objects by kind, namespace, and name.
 
@@ -65,11 +74,13 @@ class Store:
         self._reads = Reads()
         self.unreadable_objects: dict[Key, str] = {}
         """Objects that do not parse, and why. Gates that refer to them stay closed."""
+        self.unreadable_status: dict[Key, UnreadableStatus] = {}
 
     def put(self, obj: AnyObject) -> AnyObject | None:
         """Add or update an object; returns the previous state."""
         key = key_of(obj)
         self.unreadable_objects.pop(key, None)
+        self.unreadable_status.pop(key, None)
         bucket = self._buckets[key.kind, key.namespace]
         previous = bucket.get(key.name)
         if previous is None or not _same(previous, obj):
@@ -82,6 +93,7 @@ class Store:
     def remove(self, key: Key) -> AnyObject | None:
         """Remove an object; returns its last state."""
         self.unreadable_objects.pop(key, None)
+        self.unreadable_status.pop(key, None)
         self._listed.pop(key.kind, None)
         self._derived.pop(key, None)
         removed = self._buckets[key.kind, key.namespace].pop(key.name, None)
@@ -415,14 +427,17 @@ class LiveStore(Store):
             self._tell(key, before, None)
         return before
 
-    def put_broken(self, key: Key, problem: str) -> bool:
+    def put_broken(self, key: Key, problem: str, status: UnreadableStatus | None = None) -> bool:
         """Mark an object as not parseable. Returns whether that is new."""
-        if self.unreadable_objects.get(key) == problem:
-            return False
-        self.remove(key)
-        self.unreadable_objects[key] = problem
-        self._tell(key, None, None)
-        return True
+        is_new = self.unreadable_objects.get(key) != problem
+        if is_new:
+            self.remove(key)
+            self.unreadable_objects[key] = problem
+        if status is not None:
+            self.unreadable_status[key] = status
+        if is_new:
+            self._tell(key, None, None)
+        return is_new
 
     def put_namespace(self, namespace: TargetNamespace) -> TargetNamespace | None:
         """Store a namespace if it is newer. Returns the previous state."""
