@@ -83,6 +83,7 @@ ENTRIES = {
     "audit": _own("audit.queries", "audit", "Verify and query the audit trail."),
     "adopt": _own("adopt", "adopt", "Draft a Release and an Environment for Helm releases that already exist."),
     "stack": _own("stack", "stack", "Set up a stack: a namespace with its chain of environments."),
+    "upgrade": _own("upgrade", "upgrade", "Prepare an upgrade of Lockflight."),
     "dev": _own("dev", "dev", "Run a Kubernetes control plane on this machine, without containers or root."),
     "demo": _own("dev", "demo", "Watch a release on its way to production in a demo, on a real API server."),
     "completion": _own("commands", "completion", "Print the completion script for your shell."),

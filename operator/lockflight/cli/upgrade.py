@@ -1,0 +1,166 @@
+"""``upgrade check``: what will need attention after an upgrade to this version."""
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from importlib.metadata import version
+from typing import IO, Final, TypeVar
+
+import click
+from pydantic import ValidationError
+
+from lockflight.api.common import STATIC_SUFFIX
+from lockflight.api.environment import Environment
+from lockflight.api.identities import Identities
+from lockflight.api.kinds import ENVIRONMENT, KINDS, AnyObject, Kind
+from lockflight.cli import output
+from lockflight.cli.app import App, command_options, pass_app
+from lockflight.cli.client import Api, Manifest
+from lockflight.cli.commands import FAILED, CliError, ForbiddenError, Group, NotFoundError
+from lockflight.cli.objects import first_problem, parse
+from lockflight.cli.options import root_option
+from lockflight.cli.releasespec import values_from
+from lockflight.insight.upgrade import Finding, Installation, Level, findings
+from lockflight.policy.terms.persons import Persons, persons_of, persons_with
+
+T = TypeVar("T")
+
+_POLICIES: Final = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
+_LOADED_POLICY: Final = re.compile(rf'policy="([-a-z]+{re.escape(STATIC_SUFFIX)})"')
+
+
+@click.group(cls=Group)
+def upgrade() -> None:
+    """Prepare an upgrade of Lockflight."""
+
+
+@upgrade.command("check")
+@click.option(
+    "--values", type=click.File("rb"), metavar="FILE", help="New values of the operator's chart, for identities."
+)
+@root_option
+@command_options
+@pass_app
+def check(app: App, *, values: IO[bytes] | None, root: str) -> None:
+    """Show what will need attention after an upgrade to this version, and how to fix it.
+
+    Run it with the new command before you upgrade the operator. It changes nothing. It checks the stack that -n names,
+    or else all stacks and the operator. The exit code is 1 if something needs attention.
+    """
+    installation = _read(app, root, _persons(values) if values else None)
+    target = version("lockflight")
+    found = findings(installation, target, app.now())
+    if stack := app.chosen_namespace:
+        found = [each for each in found if each.namespace == stack or each.level is Level.ATTENTION]
+    needed = sum(each.level is Level.ATTENTION for each in found)
+    if app.as_data:
+        counts = {"objects": len(installation.stored), "needAttention": needed}
+        output.show_data(app, {"version": target, **counts, "findings": [each.dump() for each in found]})
+    else:
+        _show(found)
+        summary = f"{needed} finding(s) need attention" if needed else "nothing needs attention"
+        output.line(f"checked {len(installation.stored)} objects for version {target}: {summary}")
+    if needed:
+        raise click.exceptions.Exit(FAILED)
+
+
+def _show(found: Sequence[Finding]) -> None:
+    for each in found:
+        output.heading(
+            f"{each.level}: {each.subject}{f' in {each.namespace}' if each.namespace else ''} ({each.reason})"
+        )
+        output.line(each.message, 2)
+        output.line(f"to do: {each.fix}", 2)
+        click.echo()
+
+
+def _persons(values: IO[bytes]) -> Persons:
+    settings = values_from(values.read(), f"--values {values.name}")
+    try:
+        return persons_with(Identities.model_validate(settings.get("identities") or {}))
+    except ValidationError as error:
+        msg = f"the value identities is invalid: {first_problem(error)}"
+        raise CliError(msg) from error
+
+
+@dataclass(slots=True)
+class _Reader:
+    """Reads with the caller's permissions, and remembers what was refused."""
+
+    api: Api
+    refused: list[tuple[str, str]] = field(default_factory=list)
+
+    def attempt(self, what: str, namespace: str, read: Callable[[], T]) -> T | None:
+        """The result; None if it is refused or does not exist, like a kind that the installed version lacks."""
+        try:
+            return read()
+        except ForbiddenError:
+            self.refused.append((what, namespace))
+        except NotFoundError:
+            if what == ENVIRONMENT.name:
+                raise
+        return None
+
+    def stored(self, kind: Kind, namespace: str | None) -> Iterator[tuple[Manifest, AnyObject | str]]:
+        """The objects of a kind, each with its model, or why it has none."""
+        for manifest in self.attempt(kind.name, namespace or "", partial(self.api.list, kind, namespace)) or ():
+            try:
+                yield manifest, parse(kind.model, manifest)
+            except CliError as error:
+                cause = error.__cause__
+                yield manifest, first_problem(cause) if isinstance(cause, ValidationError) else error.format_message()
+
+    def values_files(self, environments: Sequence[Environment]) -> dict[tuple[str, str, str], str]:
+        """What environments take from ConfigMaps. Secrets are not read."""
+        refs = {
+            (e.metadata.namespace, r.name, r.key)
+            for e in environments
+            for r in e.spec.values_from
+            if r.kind == "ConfigMap"
+        }
+        texts = {}
+        for namespace, name, key in sorted(refs):
+            config = self.attempt(
+                f"ConfigMap {name}", namespace, partial(self.api.config, "ConfigMap", namespace, name)
+            )
+            texts[namespace, name, key] = ((config or {}).get("data") or {}).get(key, "")
+        return texts
+
+    def operator(self, root: str) -> Manifest | None:
+        """The operator's Deployment."""
+        deployments = self.attempt(
+            "Deployment", root, partial(self.api.items, f"/apis/apps/v1/namespaces/{root}/deployments")
+        )
+        return next((each for each in deployments or () if each["metadata"]["name"] == "lockflight"), None)
+
+    def policies(self) -> list[str] | None:
+        """The names of admission policies. Only the API server's metrics name those from files."""
+        registered = self.attempt("ValidatingAdmissionPolicy", "", partial(self.api.items, _POLICIES))
+        if registered is None:
+            return None
+        names = [each["metadata"]["name"] for each in registered]
+        with suppress(ForbiddenError, NotFoundError):
+            names += set(_LOADED_POLICY.findall(self.api.metrics()))
+        return names
+
+
+def _read(app: App, root: str, persons: Persons | None) -> Installation:
+    reader, stack = _Reader(app.api), app.chosen_namespace
+    stored = [each for kind in KINDS for each in reader.stored(kind, stack)]
+    if stack and not stored and not reader.refused:
+        msg = f"{stack} has no objects of Lockflight: check --namespace"
+        raise NotFoundError(msg)
+    if stack and stack != root:
+        stored += reader.stored(ENVIRONMENT, root)
+    environments = [obj for _, obj in stored if isinstance(obj, Environment)]
+    return Installation(
+        root=root,
+        stored=stored,
+        values_files=reader.values_files(environments),
+        operator=None if stack else reader.operator(root),
+        policies=None if stack else reader.policies(),
+        refused=reader.refused,
+        persons=persons or persons_of(environments),
+    )

@@ -1,0 +1,322 @@
+"""What will need attention once this version replaces the one that is installed."""
+
+import json
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from enum import StrEnum
+from typing import Any, Final
+
+from lockflight.api import legacy, reasons
+from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
+from lockflight.api.cluster import Cluster
+from lockflight.api.common import STATIC_SUFFIX, Tier
+from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.kinds import BY_NAME, AnyObject
+from lockflight.api.promotion import Action, Phase, Promotion, SignOff
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.standardchange import StandardChange
+from lockflight.insight.stack_objects import StackObjects
+from lockflight.policy.approvals.failures import legacy_evidence, standing_failures
+from lockflight.policy.changes.lifecycle import missing_statements
+from lockflight.policy.environments.effective import baseline_problems
+from lockflight.policy.plans.stand_ins import scalars
+from lockflight.policy.plans.values import ValuesSourceError, parse_values
+from lockflight.policy.terms.former_digests import stored_in_change
+from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.versions import parse_chart_version
+
+Manifest = Mapping[str, Any]
+
+_CHART_LABEL: Final = "helm.sh/chart"
+_MAX_VALUES_FILE: Final = 1_048_576
+_END: Final = "end-of-the-file"
+
+
+class Level(StrEnum):
+    """How much a finding matters."""
+
+    ATTENTION = "Attention"
+    """Something will stop or not count, or could not be checked."""
+    INFO = "Info"
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One thing to know before the upgrade."""
+
+    level: Level
+    reason: str
+    namespace: str
+    subject: str
+    """Kind and name."""
+    message: str
+    fix: str
+
+    def dump(self) -> dict[str, str]:
+        """As JSON."""
+        about = {"namespace": self.namespace, "subject": self.subject}
+        return {"level": self.level.value, "reason": self.reason, **about, "message": self.message, "fix": self.fix}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Installation:
+    """What was read of the installed version."""
+
+    root: str
+    """The operator's namespace."""
+    stored: Sequence[tuple[Manifest, AnyObject | str]]
+    """Each object as it is stored, with its model, or why this version cannot read it."""
+    values_files: Mapping[tuple[str, str, str], str] = field(default_factory=dict)
+    """The texts that environments take from ConfigMaps, by namespace, name, and key."""
+    operator: Manifest | None = None
+    """The operator's Deployment."""
+    policies: Sequence[str] | None = None
+    """Names of the validating admission policies that are known to be in force; None if they were not read."""
+    refused: Sequence[tuple[str, str]] = ()
+    """What the caller may not read, with its namespace."""
+    persons: Persons = BUILT_IN
+
+    @property
+    def objects(self) -> list[AnyObject]:
+        """The objects that can be read."""
+        return [obj for _, obj in self.stored if not isinstance(obj, str)]
+
+
+def findings(installation: Installation, version: str, now: datetime) -> list[Finding]:
+    """Everything to know before the upgrade to ``version``, what needs attention first."""
+    found = [
+        *_not_checked(installation),
+        *_as_stored(installation),
+        *_values_files(installation),
+        *_operator(installation, version),
+    ]
+    by_namespace: dict[str, list[AnyObject]] = {}
+    for obj in installation.objects:
+        by_namespace.setdefault(obj.metadata.namespace, []).append(obj)
+    root, persons = installation.root, installation.persons
+    for namespace, objects in by_namespace.items():
+        shared = by_namespace.get(root, []) if namespace != root else []
+        rules = [obj for obj in (*objects, *shared) if isinstance(obj, Environment)]
+        # Without their baselines, valid environments would look invalid.
+        if ("Environment", root) not in installation.refused:
+            found += _invalid_environments(StackObjects(namespace, root, rules, now))
+        found += _older_stack_chart(namespace, objects, root, version)
+        found += _standing_failures(objects)
+        for obj in objects:
+            found += _deciders(obj, persons)
+            if isinstance(obj, ChangeRequest):
+                found += _statements(obj, by_namespace, persons)
+            elif isinstance(obj, Promotion):
+                found += _running(obj)
+    return sorted(dict.fromkeys(found), key=lambda f: (f.level is Level.INFO, f.namespace, f.reason, f.subject))
+
+
+def _about(obj: AnyObject, level: Level, reason: str, message: str, fix: str) -> Finding:
+    return Finding(level, reason, obj.metadata.namespace, f"{obj.kind} {obj.metadata.name}", message, fix)
+
+
+def _not_checked(installation: Installation) -> Iterator[Finding]:
+    for what, namespace in installation.refused:
+        fix = "ask for the permission, or let the platform team run this check"
+        if not namespace and what in BY_NAME:
+            fix = f"check one stack with -n, {fix}"
+        message = f"you may not read this in {namespace or 'the whole cluster'}, so it was not checked"
+        yield Finding(Level.ATTENTION, "NotChecked", namespace, what, message, fix)
+
+
+def _as_stored(installation: Installation) -> Iterator[Finding]:
+    for manifest, obj in installation.stored:
+        kind, meta = manifest["kind"], manifest["metadata"]
+        edit = f"kubectl -n {meta['namespace']} edit {BY_NAME[kind].plural}.lockflight.dev {meta['name']}"
+        if isinstance(obj, str):
+            fix = f"correct it with {edit}, or delete it"
+            if kind == "AuditRecord":
+                fix = f"do not upgrade before you know why: lockflight -n {meta['namespace']} audit verify"
+            message = f"this version cannot read it: {obj}"
+            yield Finding(Level.ATTENTION, "Unreadable", meta["namespace"], f"{kind} {meta['name']}", message, fix)
+        elif isinstance(obj, Environment) or _is_open_change(obj):
+            # Nobody applies the others again, or can edit them.
+            path, spec = f"{kind}.spec", manifest.get("spec")
+            if legacy.translate(path, spec) != spec:
+                old = [each for _, each in legacy.below(path) if f'"{each.old}"' in json.dumps(spec)]
+                message = f"{', '.join(f'{each.old} is now {each.new}' for each in old)}; both keep working"
+                fix = "nothing; like any edit, a new spelling needs the object's approvals again"
+                yield _about(obj, Level.INFO, "OldSpelling", message, fix)
+
+
+def _is_open_change(obj: AnyObject) -> bool:
+    """Whether it is a change under which something may still be deployed."""
+    if not isinstance(obj, ChangeRequest):
+        return False
+    phase = obj.status.phase
+    return phase is None or not (phase.ended or phase is ChangePhase.REVIEW)
+
+
+def _invalid_environments(stack: StackObjects) -> Iterator[Finding]:
+    for environment in stack.store.list(Environment, stack.stack):
+        name = environment.metadata.name
+        if stack.stack == stack.options.root_namespace:
+            problems = baseline_problems(environment.spec)
+        else:
+            problems = () if environment.spec.retired else stack.effective_environments[name].problems
+        for problem in problems:
+            fix = f"change it where it is maintained, or with kubectl -n {stack.stack} edit lfenv {name}"
+            if problem.startswith("spec.changeControl.standard is"):
+                fix = f"add changeControl.standard to the baseline in {stack.options.root_namespace}, or {fix}"
+            yield _about(environment, Level.ATTENTION, reasons.ENVIRONMENT_INVALID, problem, fix)
+
+
+def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:
+    """Approvals and sign-offs that something still depends on, by names that can no longer decide."""
+    entries: Iterable[Approval | SignOff] = ()
+    if isinstance(obj, Promotion) and obj.status.phase is Phase.AWAITING_SIGN_OFF:
+        entries = obj.status.sign_offs
+    elif isinstance(obj, Environment | FreezeWindow | ReleaseCalendar | StandardChange) or (
+        isinstance(obj, ChangeRequest) and _is_open_change(obj)
+    ):
+        entries = obj.status.approvals
+    latest = {
+        ((entry.on_behalf_of if isinstance(entry, Approval) else None) or entry.by, entry.role): entry
+        for entry in entries
+        if entry.generation == obj.metadata.generation
+    }
+    for (name, role), entry in latest.items():
+        # Accounts of Kubernetes never counted.
+        if not name or entry.decision != "Approved" or name.startswith(("system:", "lockflight:")):
+            continue
+        if cause := persons.identify(name).cause:
+            message = f"the decision as {role} will not count: {name} {cause.text}"
+            yield _about(obj, Level.ATTENTION, "DeciderNotAPerson", message, f"decide again: {cause.fix}")
+
+
+def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[Finding]:
+    """Failed evidence that an earlier version let its reporter replace without a reason."""
+    deployed: dict[str, list[Promotion]] = {}
+    for obj in objects:
+        if isinstance(obj, Promotion):
+            deployed.setdefault(obj.spec.release_ref.name, []).append(obj)
+    for release in objects:
+        if not isinstance(release, Release) or release.status.legacy_evidence is not None:
+            continue
+        meta, status = release.metadata, release.status
+        accepted = legacy_evidence(release, deployed.get(meta.name, ()))
+        upgraded = release.with_fields(status=status.with_fields(legacy_evidence=accepted))
+        for (kind, by), last in {(entry.type, entry.by): entry for entry in status.evidence}.items():
+            if last.result != "Failed" and any(failure.by == by for failure in standing_failures(upgraded, kind)):
+                message = (
+                    f"{by} replaced Failed by {last.result} for {kind} without a reason, so the failure will stand"
+                )
+                attest = f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} --result {last.result}"
+                fix = f"after the upgrade, as {by}: {attest} --reason WHY"
+                yield _about(release, Level.ATTENTION, "FailureStands", message, fix)
+
+
+def _statements(
+    change: ChangeRequest, by_namespace: Mapping[str, Sequence[AnyObject]], persons: Persons
+) -> Iterator[Finding]:
+    """What an open change will be asked for, and is not yet."""
+    status = change.status
+    if not _is_open_change(change) or change.spec.unauthorized is not None:
+        return
+    stacks = [each.stack for each in change.spec.releases or ()] or [change.metadata.namespace]
+    production = any(
+        isinstance(obj, Environment)
+        and obj.spec.tier is Tier.PRODUCTION
+        and obj.metadata.name in change.spec.environments
+        for stack in stacks
+        for obj in by_namespace.get(stack, ())
+    )
+    asked = {condition.reason for condition in status.conditions}
+    keeps_rules = any(stored_in_change(change, plan.environment) for plan in status.plans)
+    is_new = {
+        "spec.impact.security": not keeps_rules and reasons.SECURITY_IMPACT_MISSING not in asked,
+        "status.submissions": reasons.NOT_SUBMITTED not in asked,
+    }
+    known = {statement.field for statement in status.missing_statements or ()}
+    for statement in missing_statements(change, persons, production=production):
+        if is_new.get(statement.field) and statement.field not in known:
+            message = f"it cannot be approved without {statement.field}"
+            yield _about(change, Level.ATTENTION, "StatementMissing", message, statement.message)
+
+
+def _running(promotion: Promotion) -> Iterator[Finding]:
+    meta, status = promotion.metadata, promotion.status
+    if status.phase is None or not status.phase.executing:
+        return
+    # Without a record of its revisions, the lock that an interrupted rollback leaves looks like somebody else's.
+    is_unrecorded = promotion.spec.action is Action.ROLLBACK and not any(each.made for each in status.components)
+    outcome = "it may fail if it is interrupted" if is_unrecorded else "the new operator will continue it"
+    fix = f"to avoid the interruption, wait until it ends: kubectl -n {meta.namespace} get promotions.lockflight.dev -w"
+    level = Level.ATTENTION if is_unrecorded else Level.INFO
+    yield _about(promotion, level, "DeploymentRunning", f"it is {status.phase}; {outcome}", fix)
+
+
+def _values_files(installation: Installation) -> Iterator[Finding]:
+    for (namespace, name, key), text in installation.values_files.items():
+        if text.endswith("\n"):
+            continue
+        try:
+            values = parse_values(text + _END, key, _MAX_VALUES_FILE + len(_END), secret=False)
+        except ValuesSourceError:
+            continue
+        if any(isinstance(value, str) and value.endswith(f"{_END}\n") for value in scalars(values)):
+            message = (
+                f"key {key} ends in a block of text without a line break. Like Helm, this version adds one, and "
+                "earlier ones did not: then plans with these values need new approvals"
+            )
+            fix = (
+                f"begin the block with |- to keep the value, or add the line break: kubectl -n {namespace} edit "
+                f"configmap {name}"
+            )
+            yield Finding(Level.ATTENTION, "ValuesReadDifferently", namespace, f"ConfigMap {name}", message, fix)
+
+
+def _older_stack_chart(stack: str, objects: Iterable[AnyObject], root: str, version: str) -> Iterator[Finding]:
+    for obj in objects:
+        installed = _older_chart(obj.metadata.labels, "lockflight-stack", version)
+        if installed and isinstance(obj, Environment):
+            release = obj.metadata.annotations.get("meta.helm.sh/release-name", stack)
+            namespace = obj.metadata.annotations.get("meta.helm.sh/release-namespace", root)
+            fix = f"afterwards: helm upgrade {release} charts/lockflight-stack -n {namespace} --reset-then-reuse-values"
+            yield Finding(Level.INFO, "OlderChart", stack, "chart lockflight-stack", f"it has version {installed}", fix)
+
+
+def _older_chart(labels: Mapping[str, str], chart: str, version: str) -> str | None:
+    """The version of ``chart`` in the labels if it is older than ``version``."""
+    installed = labels.get(_CHART_LABEL, "").removeprefix(f"{chart}-")
+    try:
+        return installed if parse_chart_version(installed) < parse_chart_version(version) else None
+    except ValueError:
+        return None
+
+
+def _operator(installation: Installation, version: str) -> Iterator[Finding]:
+    root, deployment, policies = installation.root, installation.operator, installation.policies
+    if policies is not None:
+        own = [name for name in policies if name.startswith("lockflight")]
+        if not own or any(name.endswith(STATIC_SUFFIX) for name in own):
+            message = (
+                f"the API server {'loads them' if own else 'shows none, so it has to load them'} from files. Until "
+                "those match the operator, nothing enters UAT or Production"
+            )
+            fix = (
+                "right before the upgrade, on every control-plane node: lockflight guard policies FOLDER --values FILE"
+            )
+            yield Finding(Level.ATTENTION, "PoliciesFromFiles", "", "admission policies", message, fix)
+    if deployment is None:
+        return
+    for container in deployment["spec"]["template"]["spec"]["containers"][:1]:
+        if digest := container.get("image", "").partition("@")[2]:
+            message = f"image.digest is {digest}, and reusing the chart's values would keep that image"
+            fix = "upgrade with --set image.digest=DIGEST"
+            yield Finding(Level.INFO, "ImageKept", root, "Deployment lockflight", message, fix)
+    # The hub does not know the chart in another cluster, which is not newer than its own.
+    if installed := _older_chart(deployment["metadata"].get("labels") or {}, "lockflight", version):
+        for cluster in installation.objects:
+            if isinstance(cluster, Cluster):
+                message = f"its charts were installed for version {installed} or earlier"
+                fix = "afterwards, upgrade the charts lockflight-target and lockflight-stack in that cluster"
+                yield _about(cluster, Level.INFO, "OlderChart", message, fix)

@@ -1,0 +1,189 @@
+"""``upgrade check``, on objects that the released versions wrote."""
+
+import json
+import lzma
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from lockflight.cli.commands import ForbiddenError, NotFoundError
+from tests.printed import problem_of
+from tests.unit.cli.fakes import FakeApi, data, obj, run
+
+ROOT = "lockflight-system"
+SESSION = "arn:aws:sts::111122223333:assumed-role/Okta-cab/alice"
+OPERATOR = {
+    "metadata": {"name": "lockflight", "labels": {"helm.sh/chart": "lockflight-0.1.0"}},
+    "spec": {"template": {"spec": {"containers": [{"image": "registry.example/lockflight@sha256:" + "c" * 64}]}}},
+}
+
+
+@cache
+def recorded(format_):
+    return lzma.decompress((Path(__file__).parents[2] / "approved" / f"format-{format_}.json.xz").read_bytes())
+
+
+def installed(situation="approved", format_=1):
+    stored = json.loads(recorded(format_))[situation]
+    api = FakeApi(*stored["objects"])
+    for kind, namespace, name, key, text in stored["configs"]:
+        api.put({"kind": kind, "metadata": {"namespace": namespace, "name": name}, "data": {key: text}})
+    api.rbac["validatingadmissionpolicies"] = [{"metadata": {"name": "lockflight-guard"}}]
+    return api
+
+
+def check(api, *arguments):
+    """The findings by reason. The exit code has to follow from them, and nothing may be written."""
+    result = run(api, "upgrade", "check", "-o", "json", *arguments)
+    findings = data(result)["findings"]
+    assert result.exit_code == any(each["level"] == "Attention" for each in findings)
+    assert not api.writes
+    return {each["reason"]: each for each in findings}
+
+
+@pytest.mark.parametrize("format_", [1, 2])
+def test_what_outlasts_the_upgrade_needs_no_attention(format_):
+    levels = {
+        situation: [reason for reason, each in check(installed(situation, format_)).items() if each["level"] != "Info"]
+        for situation in json.loads(recorded(format_))
+    }
+    expected = {"block_without_line_break": ["ValuesReadDifferently"]}
+    expected |= {"not_approved": ["StatementMissing"]} if format_ == 1 else {}
+    assert {situation: reasons for situation, reasons in levels.items() if reasons} == expected
+
+
+def test_people_get_the_finding_its_fix_and_a_summary():
+    result = run(installed("not_approved"), "upgrade", "check")
+    assert "Attention: ChangeRequest chg in payments (StatementMissing)" in result.stdout
+    assert "kubectl -n payments patch lfchg chg" in result.stdout
+    assert result.stdout.endswith("1 finding(s) need attention\n")
+
+
+def test_an_unreadable_object_hides_nothing_else():
+    api = installed("not_approved")
+    api.objects["FreezeWindow", "payments", "stop"]["spec"]["start"] = 5
+    found = check(api)
+    assert found.keys() == {"Unreadable", "StatementMissing"}
+    assert "spec.start" in found["Unreadable"]["message"]
+
+
+@pytest.mark.parametrize("arguments", [(), ("-n", "payments")])
+def test_a_baseline_without_standard_changes(arguments):
+    api = installed("governed")
+    del api.objects["Environment", ROOT, "base"]["spec"]["changeControl"]["standard"]
+    found = check(api, *arguments)
+    assert found["EnvironmentInvalid"]["subject"] == "Environment production"
+    assert "add changeControl.standard to the baseline" in found["EnvironmentInvalid"]["fix"]
+    assert "catalogue is now catalog, Anonymised is now Anonymized" in found["OldSpelling"]["message"]
+
+
+def test_a_tier_that_production_bypasses():
+    api = installed()
+    api.put(obj("Environment", "uat", {"tier": "UAT", "promotesFrom": []}))
+    assert "a path through tier UAT" in check(api)["EnvironmentInvalid"]["message"]
+
+
+@pytest.mark.parametrize(
+    ("situation", "kind", "name", "entries"),
+    [
+        ("approved", "ChangeRequest", "chg", "approvals"),
+        ("governed", "Environment", "production", "approvals"),
+        ("sign_off", "Promotion", "go", "signOffs"),
+    ],
+)
+def test_a_name_that_can_no_longer_decide_unless_the_new_values_say_so(tmp_path, situation, kind, name, entries):
+    api = installed(situation)
+    api.objects[kind, "payments", name]["status"][entries][0]["by"] = SESSION
+    assert "identities.federatedRoles" in check(api)["DeciderNotAPerson"]["fix"]
+    values = tmp_path / "values.yaml"
+    values.write_text('identities: {federatedRoles: ["arn:aws:iam::111122223333:role/Okta-*"]}')
+    assert "DeciderNotAPerson" not in check(api, "--values", str(values))
+
+
+def test_the_approvals_of_a_finished_change_do_not_matter():
+    api = installed("removal")
+    api.objects["ChangeRequest", "payments", "first"]["status"]["approvals"][0]["by"] = SESSION
+    assert not check(api)
+
+
+@pytest.mark.parametrize(("situation", "stands"), [("approved", True), ("sign_off", False)])
+def test_a_failure_replaced_without_a_reason_stands_unless_the_release_was_deployed(situation, stands):
+    api = installed(situation)
+    status = api.objects["Release", "payments", "payments-1.0.0"]["status"]
+    entry = {"type": "unit-tests", "by": "ci", "releaseDigest": status["digest"], "generation": 1}
+    status["evidence"] = [{**entry, "result": "Failed"}, {**entry, "result": "Passed"}]
+    found = check(api)
+    assert ("FailureStands" in found) is stands
+    if stands:
+        assert problem_of(found["FailureStands"]["fix"].partition(": ")[2].split()) is None
+
+
+def test_a_running_deployment_needs_attention_only_if_it_may_not_continue():
+    api = installed("interrupted")
+    assert check(api)["DeploymentRunning"]["level"] == "Info"
+    api.objects["Promotion", "payments", "go"]["spec"]["action"] = "Rollback"
+    assert check(api)["DeploymentRunning"]["level"] == "Attention"
+
+
+@pytest.mark.parametrize("text", ["a: |-\n  b", "a: |\n  b\n", "a: |\n  b\nc: d", "a: |\n  b\n# end", "a: [", ""])
+def test_other_values_files_are_read_as_before(text):
+    api = installed("block_without_line_break")
+    api.objects["ConfigMap", "payments", "texts"]["data"]["values.yaml"] = text
+    assert not check(api)
+
+
+def test_older_charts_and_the_image_are_information():
+    api = installed()
+    api.rbac["deployments"] = [OPERATOR]
+    labels = {"helm.sh/chart": "lockflight-stack-0.1.0"}
+    api.objects["Environment", "payments", "production"]["metadata"]["labels"] = labels
+    api.put(obj("Cluster", "east", {"mode": "Pull"}, namespace=ROOT))
+    result = run(api, "upgrade", "check", "-o", "json")
+    assert result.exit_code == 0, result.output
+    assert [(each["reason"], each["subject"]) for each in data(result)["findings"]] == [
+        ("ImageKept", "Deployment lockflight"),
+        ("OlderChart", "Cluster east"),
+        ("OlderChart", "chart lockflight-stack"),
+    ]
+
+
+def test_policies_from_files():
+    api = installed()
+    api.exposition = 'apiserver_validating_admission_policy_check_total{policy="lockflight-guard.static.k8s.io"} 1\n'
+    assert check(api).keys() == {"PoliciesFromFiles"}
+    api.exposition, api.rbac = "", {}
+    assert check(api).keys() == {"PoliciesFromFiles"}
+    assert not check(api, "-n", "payments")
+
+
+def test_what_the_caller_may_not_read_is_named_but_not_what_the_old_version_lacks():
+    api = installed()
+    listed, errors = api.list, {"Release": ForbiddenError("forbidden"), "Cluster": NotFoundError("not installed")}
+
+    def refusing(kind, namespace, selector=None):
+        if kind.name in errors:
+            raise errors[kind.name]
+        return listed(kind, namespace, selector)
+
+    api.list = refusing
+    assert [(each["reason"], each["subject"]) for each in check(api).values()] == [("NotChecked", "Release")]
+
+
+def test_an_environment_is_not_judged_without_its_baseline():
+    api = installed("governed")
+    del api.objects["Environment", "payments", "production"]["spec"]["changeControl"]
+    listed = api.list
+
+    def refusing(kind, namespace, selector=None):
+        if namespace == ROOT:
+            raise ForbiddenError(namespace)
+        return listed(kind, namespace, selector)
+
+    api.list = refusing
+    assert check(api, "-n", "payments").keys() == {"NotChecked", "OldSpelling"}
+
+
+def test_a_mistyped_stack_is_not_reported_as_ready():
+    result = run(installed(), "upgrade", "check", "-n", "paymnets")
+    assert (result.exit_code, result.stdout) == (3, "")
