@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from importlib.metadata import version
-from typing import IO, Final, TypeVar
+from typing import IO, Any, Final, TypeVar, cast
 
 import click
 from pydantic import ValidationError
@@ -107,7 +107,7 @@ class _Reader:
         """The objects of a kind, each with its model, or why it has none."""
         for manifest in self.attempt(kind.name, namespace or "", partial(self.api.list, kind, namespace)) or ():
             try:
-                yield manifest, parse(kind.model, manifest)
+                yield manifest, parse(cast("Any", kind.model), manifest)
             except CliError as error:
                 cause = error.__cause__
                 yield manifest, first_problem(cause) if isinstance(cause, ValidationError) else error.format_message()

@@ -32,6 +32,8 @@ Manifest = Mapping[str, Any]
 
 _CHART_LABEL: Final = "helm.sh/chart"
 _MAX_VALUES_FILE: Final = 1_048_576
+_LATER_KINDS: Final = frozenset({"Cluster", "Notifier"})
+"""The API server also refuses these if the installed version does not have them. They hold no decisions."""
 _END: Final = "end-of-the-file"
 
 
@@ -119,12 +121,16 @@ def _about(obj: AnyObject, level: Level, reason: str, message: str, fix: str) ->
 
 
 def _not_checked(installation: Installation) -> Iterator[Finding]:
+    by_namespace: dict[str, list[str]] = {}
     for what, namespace in installation.refused:
+        by_namespace.setdefault(namespace, []).append(what)
+    for namespace, refused in by_namespace.items():
         fix = "ask for the permission, or let the platform team run this check"
-        if not namespace and what in BY_NAME:
+        if not namespace and "Environment" in refused:
             fix = f"check one stack with -n, {fix}"
-        message = f"you may not read this in {namespace or 'the whole cluster'}, so it was not checked"
-        yield Finding(Level.ATTENTION, "NotChecked", namespace, what, message, fix)
+        message = f"you may not read these in {namespace or 'the whole cluster'}, so they were not checked"
+        level = Level.INFO if _LATER_KINDS.issuperset(refused) else Level.ATTENTION
+        yield Finding(level, "NotChecked", namespace, ", ".join(refused), message, fix)
 
 
 def _as_stored(installation: Installation) -> Iterator[Finding]:

@@ -168,6 +168,8 @@ def test_what_the_caller_may_not_read_is_named_but_not_what_the_old_version_lack
 
     api.list = refusing
     assert [(each["reason"], each["subject"]) for each in check(api).values()] == [("NotChecked", "Release")]
+    errors = {"Notifier": ForbiddenError("forbidden")}
+    assert check(api)["NotChecked"]["level"] == "Info"
 
 
 def test_an_environment_is_not_judged_without_its_baseline():

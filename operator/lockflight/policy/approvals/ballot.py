@@ -56,7 +56,7 @@ class Objection:
 
 _BEFORE_UPGRADE = (
     "the plan from before the upgrade of Lockflight, which differs from what would be applied now: rules or values "
-    "were edited, or this version renders the chart more exactly; read lockflight diff, and approve again"
+    "were edited, or this version renders the chart more exactly; read the new difference, and approve again"
 )
 _EXPIRED: Final = Objection(UncountedReason.EXPIRED, "approved too long ago")
 
