@@ -208,6 +208,7 @@ async def operator(
         )
         deps.free_worker = queue.free_worker
         intake = Intake(store, partial(_report_unreadable, deps))
+        cluster.on_unreadable = intake.on_update
         admission_changed = asyncio.Event()
         enqueuer = Enqueuer(deps, queue)
         lists = Resync(KubeListing(client), intake, machine, metrics)
