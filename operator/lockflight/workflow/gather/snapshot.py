@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, fields, replace
 from datetime import datetime
+from typing import Protocol
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
@@ -25,10 +26,10 @@ from lockflight.policy.snapshot import ApplicationReleases, EffectiveEnvironment
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.upstream import may_have_withdrawn_results
-from lockflight.workflow.gather import rule_objects
-from lockflight.workflow.gather.rule_objects import calendar_of
-from lockflight.workflow.runtime.deps import Deps, ReadContext
+from lockflight.workflow.gather.rule_lookup import calendar_of, standard_change_of, untracked_uses_of
+from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index, Key, key_of
+from lockflight.workflow.runtime.state import LastSeen
 from lockflight.workflow.runtime.store import Store
 
 _RULES = ("Environment", "FreezeWindow", "ReleaseCalendar")
@@ -80,7 +81,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         {"Release": promotion.spec.release_ref.name, "Environment": name},
         context.store.others_into_target(promotion),
     )
-    standard = rule_objects.standard_change_of(context, objects.changes[0]) if len(objects.changes) == 1 else None
+    standard = standard_change_of(context, objects.changes[0]) if len(objects.changes) == 1 else None
     snapshot = Snapshot(
         stack=stack,
         rights=Rights(persons=context.options.persons),
@@ -97,7 +98,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         bulk_change=bulk_change,
         freezes=objects.freezes,
         standard_change=standard,
-        standard_uses=rule_objects.untracked_uses_of(context, standard) if standard else (),
+        standard_uses=untracked_uses_of(context, standard) if standard else (),
         # A bulk change is approved in its own namespace, so only delegations from there count.
         delegations=tuple(
             d
@@ -376,14 +377,22 @@ class _ExpectedRights(Rights):
         return ASSUMED_RIGHTS.may(question) if answer is None else answer
 
 
-def remember_snapshot(deps: Deps, snapshot: Snapshot) -> None:
+class _ContextWithLastSeen(ReadContext, Protocol):
+    """The part of the operator's Deps that has no ports."""
+
+    @property
+    def last_seen(self) -> LastSeen:
+        """What was last read from the clusters."""
+
+
+def remember_snapshot(deps: _ContextWithLastSeen, snapshot: Snapshot) -> None:
     """Keep what was read for a promotion that goes on waiting."""
     # These are taken from the store again. Kept here, their outdated versions would stay in memory.
     read = replace(snapshot, release=None, changes=(), other_promotions=(), environment_changes=(), releases_by_name={})
     deps.last_seen.record_snapshot(read)
 
 
-def expected_snapshot(deps: Deps, promotion: Promotion) -> Snapshot | None:
+def expected_snapshot(deps: _ContextWithLastSeen, promotion: Promotion) -> Snapshot | None:
     """The store's objects with the rest as it was last read; None if nothing was read yet.
 
     Never start or end anything because of it.
