@@ -84,6 +84,7 @@ ENTRIES = {
     "adopt": _own("adopt", "adopt", "Draft a Release and an Environment for Helm releases that already exist."),
     "stack": _own("stack", "stack", "Set up a stack: a namespace with its chain of environments."),
     "upgrade": _own("upgrade", "upgrade", "Prepare an upgrade of Lockflight."),
+    "chart": _own("dev", "chart", "Print the path of a Helm chart that comes with this version of Lockflight."),
     "dev": _own("dev", "dev", "Run a Kubernetes control plane on this machine, without containers or root."),
     "demo": _own("dev", "demo", "Watch a release on its way to production in a demo, on a real API server."),
     "completion": _own("commands", "completion", "Print the completion script for your shell."),
