@@ -38,14 +38,16 @@ def _old_forms() -> Groups:
         command, group = tree[" ".join(["lockflight", *new.path])], " ".join(["command lockflight", *old.path])
         options = declared.shortened(declared.options_of(command))
         renamed = {each: name for name, each in new.options.items()}
-        yield group, (*options, *(f"{name}=" for name in old.options))
+        yield group, (each for each in options if each.partition("=")[0] not in new.options)
+        yield group, (f"{name}=" for name in old.options)
         yield group, (f"{name}=+" for name, each in old.options.items() if f"{renamed.get(each)}=+" in options)
         if old.arguments or new.arguments:
             yield group, [f"arguments:{len(old.arguments)}"]
         required = (declared.required_of(command) - new.options.keys()) | (old.required - old.leading)
         yield group, [declared.needs(required)]
         if old.leading:
-            yield f"command lockflight {old.path[0]}", options
+            of_group = ("global-options", "--incident", "--severity", "--opened-at")
+            yield f"command lockflight {old.path[0]}", (each for each in options if each.startswith(of_group))
 
 
 def current() -> Surface:
@@ -81,7 +83,8 @@ def text(surface: Surface) -> str:
 
 
 def added(known: Surface, surface: Surface) -> Surface:
-    return collect((group, items - known.get(group, set())) for group, items in surface.items())
+    """What ``surface`` offers beyond ``known``."""
+    return removed(surface, known)
 
 
 def removed(known: Surface, surface: Surface) -> Surface:
@@ -94,7 +97,7 @@ def removed(known: Surface, surface: Surface) -> Surface:
         today = (each for each in surface.get(group, ()) if each.startswith(NEEDS))
         return item.startswith(NEEDS) and any(required(each) <= required(item) for each in today)
 
-    missing = added(surface, known)
+    missing = {group: items - surface.get(group, set()) for group, items in known.items()}
     return collect((group, {i for i in items if not requires_no_more(group, i)}) for group, items in missing.items())
 
 

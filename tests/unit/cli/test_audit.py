@@ -143,6 +143,13 @@ def test_the_population_explains_why_it_is_complete(api: FakeApi) -> None:
     )
 
 
+def test_the_population_still_has_the_field_deployments(api: FakeApi) -> None:
+    told = data(run(api, "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json"))
+    (row,) = told["deployments"]
+    assert (row["version"], row["promotion"]) == ("2.4.0", "payments-2.4.0-production")
+    assert (row["approvers"], row["outcome"], row["hash"]) == (["alice (cab)"], "Succeeded", told["changes"][0]["hash"])
+
+
 def test_a_population_that_may_be_incomplete_fails(api: FakeApi) -> None:
     del api.objects["AuditRecord", ROOT, "payments-0000000002"]
     result = run(api, "audit", "population", "--from", "2026-11-01", "--to", "2026-11-30", "-o", "json")

@@ -11,7 +11,7 @@ import click
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.common import Tier
-from lockflight.cli import output
+from lockflight.cli import old_fields, output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.pack import export, heads_of, key_option, verify_pack
 from lockflight.cli.audit.records import archive_options, archived, check, records, stacks
@@ -135,6 +135,7 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
                 "to": f"{finish:%Y-%m-%dT%H:%M:%SZ}",
                 "tier": tier,
                 "changes": [change_row.row() for change_row in rows],
+                "deployments": old_fields.deployments(rows),
                 "complete": not recorded.findings,
                 "statement": statement,
                 "stacks": [view.chain(result) for result in recorded.checked],
