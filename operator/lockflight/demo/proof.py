@@ -1,6 +1,7 @@
 """The third act: evidence, data classes, dependencies, drift and rollback."""
 
 import json
+from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -169,7 +170,9 @@ def _firefighters(s: Steps, target: str) -> None:
 
 def _documents(s: Steps, release: str) -> None:
     s.n.chapter("Reports for auditors", "Created from the objects and the audit trail.")
-    s.lockflight("petra", "report", "release", release, "--file", str(s.work / "ledger-1.0.0.pdf"))
+    # PDF needs an optional library, which a plain installation does not have.
+    name = "ledger-1.0.0.pdf" if find_spec("fpdf") else "ledger-1.0.0.html"
+    s.lockflight("petra", "report", "release", release, "--file", str(s.work / name))
     s.lockflight("petra", "report", "environment", "production")
 
 
