@@ -34,11 +34,13 @@ OLD_DIGEST, NEW_DIGEST = "sha256:" + "1" * 64, "sha256:" + "2" * 64
 """The images of the released commit and of this checkout. The operator runs from the sources that its image names."""
 
 
-def run(*command: str, env: Mapping[str, str], stdin: str | None = None) -> str:
-    """Run a program in the checkout. Returns its output, and fails unless it succeeds."""
+def run(
+    *command: str, env: Mapping[str, str], stdin: str | None = None, check: bool = True
+) -> subprocess.CompletedProcess[str]:
+    """Run a program in the checkout. With ``check``, fail unless it succeeds."""
     done = subprocess.run(command, env=env, cwd=ROOT, input=stdin, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, f"{' '.join(command)}: exit code {done.returncode}: {done.stderr}{done.stdout}"
-    return done.stdout
+    assert not (check and done.returncode), f"{' '.join(command)}: exit {done.returncode}: {done.stderr}{done.stdout}"
+    return done
 
 
 @dataclass
@@ -140,10 +142,12 @@ class Installation:
             self.process.stop()
             self.process = None
 
-    def old_lockflight(self, person: str, *arguments: str) -> str:
-        """Run the command of the released commit. Returns its output, and fails unless it succeeds."""
+    def old_lockflight(self, person: str, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+        """Run the command of the released commit. With ``check``, fail unless it succeeds."""
         env = self.hub.env_for(person) | {"PYTHONPATH": str(self.source / "operator")}
-        return run(sys.executable, "-c", "from lockflight.cli.main import main; main()", *arguments, env=env)
+        return run(
+            sys.executable, "-c", "from lockflight.cli.main import main; main()", *arguments, env=env, check=check
+        )
 
     def administrator_env(self) -> dict[str, str]:
         """The environment of somebody who has a context for each cluster, and this checkout's command."""

@@ -57,8 +57,9 @@ class Journey:
         site = self.site
         lines = scripts.command_lines(site)
         with ThreadPoolExecutor(2) as pool:
-            outputs = pool.map(lambda arguments: site.old_lockflight("admin", *arguments), lines.values())
-            old_fields = dict(zip(lines, map(scripts.fields, outputs), strict=True))
+            # The list of `audit population` is incomplete until the operator has compared the target cluster.
+            results = pool.map(lambda words: site.old_lockflight("admin", *words, check=False), lines.values())
+            old_results = dict(zip(lines, results, strict=True))
         never_accepted = scripts.refused_examples(site).keys()
         before = Stored.read(site)
 
@@ -68,7 +69,9 @@ class Journey:
         self._audit_trail()
         for line, arguments in lines.items():
             with self.checks.that(f"lockflight {line} prints the same fields"):
-                missing = old_fields[line] - scripts.fields(self._lockflight(*arguments))
+                old, new = old_results[line], run_lockflight(site.hub, "admin", *arguments)
+                assert new.returncode in (0, old.returncode), f"exit code {new.returncode}: {new.stderr}"
+                missing = scripts.fields(old.stdout) - scripts.fields(new.stdout)
                 assert not missing, f"missing: {sorted(missing)}"
         refused = scripts.refused_examples(site)
         self.checks.record(

@@ -4,7 +4,7 @@ import re
 import subprocess
 
 from tests.documents import ROOT
-from tests.upgrade.installation import HUB, NEW_DIGEST, TARGET, Installation
+from tests.upgrade.installation import HUB, NEW_DIGEST, TARGET, Installation, run
 
 _COMMAND = re.compile(r"^    (\S(?:.*\\\n)*.*)$", re.MULTILINE)
 
@@ -19,7 +19,7 @@ def commands(heading: str) -> list[str]:
 def attempt(site: Installation, command: str, **variables: str) -> subprocess.CompletedProcess[str]:
     """Run a command in a shell that has the page's variables."""
     env = site.administrator_env() | {"HUB": HUB, "TARGET": TARGET, "CLUSTER": HUB, "DIGEST": NEW_DIGEST, **variables}
-    return subprocess.run(["bash", "-euc", command], env=env, cwd=ROOT, capture_output=True, text=True, check=False)
+    return run("bash", "-euc", command, env=env, check=False)
 
 
 def follow(site: Installation, command: str, **variables: str) -> None:
