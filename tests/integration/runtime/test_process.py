@@ -171,6 +171,13 @@ def test_an_unreadable_object_does_not_affect_others(bench: Bench, team: str, fu
     assert len(told) == 1, "once, however often it is seen"
     assert future_field in told[0]["problem"]
 
+    def ready() -> list[str]:
+        conditions = bench.show("lffw", team, "odd")["status"].get("conditions", [])
+        return [row["reason"] for row in conditions if row["type"] == "Ready"]
+
+    eventually(lambda: ready() == ["ObjectUnreadable"], "the status to say that it is unreadable")
+    assert " False " in bench.cluster.kubectl("-n", team, "get", "lffw", "odd")
+
 
 def test_probes_and_metrics_respond(bench: Bench) -> None:
     operator = bench.leader()
