@@ -12,6 +12,9 @@ _NAMES = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chr
 """Names of usable programs, as in ``tools/provision/browser.py``."""
 _QUIET = ("--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update")
 """Prevents all requests except those of the tested pages."""
+_RULES = "--host-resolver-rules="
+_LOOPBACK_ONLY = ("MAP * ~NOTFOUND", "EXCLUDE 127.0.0.1", "EXCLUDE localhost")
+"""Rules for all hosts and addresses for which the test has none."""
 
 
 @contextmanager
@@ -27,6 +30,11 @@ def browser(*arguments: str) -> Iterator[Browser]:
             raise AssertionError(msg)
         # Chromium cannot isolate its processes for root.
         alone = ["--no-sandbox"] if os.geteuid() == 0 else []
-        opened = playwright.chromium.launch(executable_path=found, args=[*_QUIET, *alone, *arguments])
+        rules = [argument.removeprefix(_RULES) for argument in arguments if argument.startswith(_RULES)]
+        others = [argument for argument in arguments if not argument.startswith(_RULES)]
+        options = [*_QUIET, *alone, _RULES + ", ".join([*rules, *_LOOPBACK_ONLY]), *others]
+        # With a proxy, the rules would not apply.
+        env = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
+        opened = playwright.chromium.launch(executable_path=found, args=options, env=env)
         yield opened
         opened.close()

@@ -23,6 +23,8 @@ from lockflight.devcluster.external import ClusterLike, open_cluster
 from tests import exploring
 from tests.slow import is_slow
 
+pytest_plugins = ["tests.loopback.fixtures"]
+
 # Tests start Python programs all the time: without bytecode each of them would compile everything again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False

@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import socket
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -22,6 +21,7 @@ from tests.commands import run_lockflight
 from tests.e2e.link import Link
 from tests.e2e.operators import PEOPLE, Operator
 from tests.e2e.stack import Stack, eventually
+from tests.loopback.fixtures import own_address
 
 AGENT = "lockflight-agent-{}"
 """The service account of a cluster's agent on the hub."""
@@ -128,18 +128,12 @@ def _serve_agents(operator: Operator, name: str) -> None:
     }
     hub.kubectl("apply", "-f", "-", stdin=json.dumps(pod))
     hub.kubectl("wait", "--for=condition=Ready", "pod/operator-process", "-n", NAMESPACE)
-    address = _address_of_machine()
+    address = own_address()
+    assert address, "this machine has no address besides loopback, which no pod can have"
     status = json.dumps({"status": {"podIP": address, "podIPs": [{"ip": address}]}})
     hub.kubectl(
         "patch", "pod", "operator-process", "-n", NAMESPACE, "--subresource=status", "--type=merge", "-p", status
     )
-
-
-def _address_of_machine() -> str:
-    """An address of this machine besides 127.0.0.1, which no pod can have. Sends nothing."""
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        probe.connect(("198.51.100.1", 9))
-        return str(probe.getsockname()[0])
 
 
 @contextmanager

@@ -1,0 +1,1 @@
+"""Tests connect to loopback only."""
