@@ -1,11 +1,14 @@
 """An object or audit record that cannot be read says so, closes what it may concern, and affects no other stack."""
 
+from collections.abc import AsyncIterator
 from contextlib import suppress
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, cast
 
 import pytest
 from pydantic import ValidationError
 
+from lockflight.adapters.kube import KubeCluster
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.handlers.watch import Intake
 from lockflight.policy.audit.chain import AuditEntry
@@ -128,3 +131,16 @@ async def test_an_invalid_link_to_the_archive_stops_only_its_own_chain(fake: Fak
     await trail.seal("payments", entry)
     with pytest.raises(UnreachableError, match="ledger-0000000001"):
         await trail.seal("ledger", entry)
+
+
+async def test_a_fresh_list_reports_a_rule_that_the_watch_has_not_delivered(fake: FakeWorld) -> None:
+    async def all_items(*_: object) -> AsyncIterator[dict[str, Any]]:
+        yield {
+            "metadata": {"name": "newer", "namespace": ROOT, "resourceVersion": "7"},
+            "spec": gallery.ENDLESS | NEWER,
+        }
+
+    hub = KubeCluster(cast("Any", SimpleNamespace(all_items=all_items)), fake.clock)
+    hub.on_unreadable = Intake(fake.process.store).on_update
+    assert await hub.list("FreezeWindow", ROOT) == ()
+    assert [key.name for key in fake.process.store.unreadable(["FreezeWindow"], ROOT)] == ["newer"]
