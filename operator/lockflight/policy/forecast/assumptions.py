@@ -250,7 +250,12 @@ def _approves(s: Snapshot, change: ChangeRequest, verdict: Verdict) -> Snapshot 
     ):
         # These approvals are there already and do not count, so more of them would not help.
         return None
-    s = _with_status(s, change, approvals=(*change.status.approvals, *entries))
+    # They approve for whatever runs then, so a risk that the forecast only estimates does not void their approvals.
+    environment = s.effective.name if s.effective else ""
+    plans = tuple(
+        plan.with_fields(base=None) if plan.environment == environment else plan for plan in change.status.plans
+    )
+    s = _with_status(s, change, approvals=(*change.status.approvals, *entries), plans=plans)
     return replace(s, rights=AssumedRights(known=s.rights, persons=s.rights.persons))
 
 

@@ -7,7 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment import ChangeControl, NormalChange
-from lockflight.api.promotion import WaitingFor
+from lockflight.api.promotion import Action, WaitingFor
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
 from lockflight.policy.calendar.times import local_or_utc
@@ -204,10 +204,12 @@ def _approved(
     name, status, plan = change.metadata.name, change.status, inputs.snapshot.plan
     if not isinstance(plan, Plan):
         return waiting(reasons.PLAN_MISSING, "there is no plan that people could approve: see gate Binding")
-    if emergency is None and isinstance(inputs.snapshot.running_footprints, PlanProblem):
+    needs_risk = emergency is None and inputs.snapshot.promotion.spec.action is not Action.REMOVE
+    if needs_risk and isinstance(inputs.snapshot.running_footprints, PlanProblem):
         return waiting(reasons.PLAN_MISSING, "it is not known what runs there, so the risk is unknown: see gate Risk")
-    # An approval that the operator has not seen yet was given for the risk in the status, too.
-    change = change.with_fields(status=status.with_fields(observed=observed_approvals(change, now)))
+    if any(each.environment == inputs.effective.name and each.base is not None for each in status.plans):
+        # An approval that the operator has not seen yet was given for the risk in the status, too.
+        change = change.with_fields(status=status.with_fields(observed=observed_approvals(change, now)))
     # Approvals count only if the plan that people saw is what would be applied now.
     plans, whole_change = {row.environment: row.digest for row in status.plans}, inputs.snapshot.bulk_change or change
     current = plans.get(inputs.effective.name) == plan.digest and status.plan_digest == change_digest(

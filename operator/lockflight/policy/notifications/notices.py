@@ -29,7 +29,7 @@ def change_notices(change: ChangeRequest, now: datetime) -> Iterator[Item]:
         return
     about = _about(change, "change.approvalNotCounted", f"An approval of {meta.name} does not count")
     about = replace(about, page=("changes", meta.namespace, meta.name), environments=environments_of(change))
-    command = f"lockflight -n {meta.namespace} approve {meta.name}"
+    command = f"lockflight -n {meta.namespace} approve {meta.name} --role {{role}}"
     yield from _uncounted(about, status.approvals, status.uncounted_approvals, status.missing_approvals, command)
     requesters = frozenset(same_person(name) for name in (meta.creator, change.spec.requested_by) if name)
     if status.missing_statements and requesters:
@@ -57,7 +57,7 @@ def sign_off_notices(promotion: Promotion) -> Iterator[Item]:
         page=("sign-off", meta.namespace, meta.name),
         environments=((meta.namespace, promotion.spec.environment_ref.name),),
     )
-    command = f"lockflight -n {meta.namespace} sign-off {meta.name}"
+    command = f"lockflight -n {meta.namespace} sign-off {meta.name} --role {{role}}"
     yield from _uncounted(about, status.sign_offs, status.uncounted_sign_offs, status.missing_sign_offs, command)
 
 
@@ -71,7 +71,7 @@ def rule_notices(rule: Rule) -> Iterator[Item]:
         page=("cab",),
         environments=((meta.namespace, meta.name),) if isinstance(rule, Environment) else (),
     )
-    command = f"lockflight -n {meta.namespace} rule approve {BY_NAME[rule.kind].short}/{meta.name}"
+    command = f"lockflight -n {meta.namespace} rule approve {BY_NAME[rule.kind].short}/{meta.name} --role {{role}}"
     yield from _uncounted(about, status.approvals, status.uncounted_approvals, status.missing_approvals, command)
 
 
@@ -104,7 +104,7 @@ def _uncounted(
             about,
             id=item_id(about.id, "not counted", str(decision.index), decision.reason.value),
             details=(plain(decision.message, len(decision.message)), *(["Please decide again."] if again else [])),
-            command=f"{command} --role {decision.role}" if again else "",
+            command=command.format(role=decision.role) if again else "",
             role=decision.role,
             only_for=frozenset(same_person(name) for name in names if name),
             data={"reason": decision.reason.value},
