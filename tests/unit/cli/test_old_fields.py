@@ -45,6 +45,11 @@ def test_a_printed_object_has_both_names_and_the_stored_one_only_the_new() -> No
     assert "takesOver" not in api.objects["ChangeRequest", "payments", "chg-1042"]["spec"]
 
 
+def test_drift_show_has_the_old_name_of_a_revert() -> None:
+    rows = [{"application": "payments", "revert": {"tries": 2}}, {"application": "ledger"}]
+    assert with_old_fields("drift show", rows, NOW) == [rows[0] | {"putBack": {"tries": 2}}, rows[1]]
+
+
 def test_why_says_when_a_polled_gate_is_checked_again() -> None:
     gates = [
         {"name": "Evidence", "outcome": "Waiting", "reason": "EvidenceMissing"},
