@@ -13,13 +13,23 @@ SLOW = (
     "tests/integration/devcluster/*",
     "tests/integration/runtime/*",
     # Many runs of Helm or of the command.
-    "tests/integration/adapters/test_helm.py",
-    "tests/integration/adapters/test_helm_everyday.py",
-    "tests/integration/adapters/test_rendering.py",
+    "tests/contract/test_helm.py",
+    "tests/integration/adapters/*",
+    "tests/integration/admission/test_gitops.py",
     "tests/integration/cli/*",
+    "tests/unit/adapters/test_hostile_charts.py",
+    "tests/unit/adapters/test_like_helm.py",
+    "tests/unit/adapters/test_post_renderer.py",
+    "tests/unit/charts/test_generated.py",
+    "tests/unit/provision/*",
+    # Drawing documents and pages.
+    "tests/unit/cli/test_pdf.py",
+    "tests/unit/web/test_browser.py",
     # The same scenario, again and again with one thing changed.
     "tests/integration/admission/test_empty_fields.py",
     "tests/integration/admission/test_every_rule_is_needed.py",
+    "tests/unit/policy/test_change_life.py",
+    "tests/workflow/test_archiving_explored.py",
     "tests/workflow/test_crashes.py",
     "tests/workflow/test_quarter.py",
 )

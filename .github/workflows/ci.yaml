@@ -72,7 +72,7 @@ jobs:
         with:
           go-version-file: tools/go.mod
           cache-dependency-path: tools/go.sum
-      - run: make test-fast
+      - run: make test-fast ARGS="-m 'not cluster'"
 
   image:
     name: build the image
