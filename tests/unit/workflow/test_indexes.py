@@ -110,6 +110,7 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
 
     ways: dict[Index, tuple[type, tuple[str, ...], Callable[..., bool]]] = {
         Index.RELEASES_OF_APPLICATION: (Release, APPLICATIONS, lambda r, v: r.spec.application == v),
+        Index.VERSIONS_OF_APPLICATION: (Release, APPLICATIONS, lambda r, v: r.spec.application == v),
         Index.RELEASES_REQUIRING: (
             Release,
             APPLICATIONS,

@@ -33,13 +33,13 @@ def test_the_patch_never_contains_peoples_lists(people: str) -> None:
 
 
 def test_every_list_written_by_people_is_excluded() -> None:
-    """Their entries carry who wrote them; nothing the operator writes does."""
+    """Their entries carry who wrote them, with their groups; nothing the operator writes does."""
     lists = set()
     for obj in (change(), promotion(), release()):
         properties = type(obj.status).model_json_schema(by_alias=True)
         for name, field in properties["properties"].items():
             entry = str(field.get("items", {}).get("$ref", "")).rpartition("/")[2]
-            if "by" in properties.get("$defs", {}).get(entry, {}).get("properties", {}):
+            if {"by", "groups"} <= set(properties.get("$defs", {}).get(entry, {}).get("properties", {})):
                 lists.add(name)
     assert lists == PEOPLES_LISTS
 
