@@ -31,7 +31,18 @@ SLOW = (
     "tests/unit/policy/test_change_life.py",
     "tests/workflow/test_archiving_explored.py",
     "tests/workflow/test_crashes.py",
+    # Long scenarios in memory.
+    "tests/workflow/test_auditcheck.py",
+    "tests/workflow/test_between_clusters.py",
+    "tests/workflow/test_bursts.py",
+    "tests/workflow/test_covered_releases.py",
+    "tests/workflow/test_dependents.py",
+    "tests/workflow/test_many_stacks.py",
     "tests/workflow/test_quarter.py",
+    "tests/workflow/test_record_comparison.py",
+    "tests/workflow/test_regulated_bank.py",
+    "tests/workflow/test_restarts.py",
+    "tests/workflow/test_waves.py",
 )
 """Patterns for the paths of modules."""
 
