@@ -156,14 +156,21 @@ def to_production(stack: Stack, release: str, *approvers: str) -> None:
     """Take a release through integration and, with a normal change, to production."""
     stack.wait_for_phase(f"{release}-integration", "Succeeded")
     stack.approve(stack.change(release, release), *approvers or ("alice",))
-    stack.wait_for_phase(stack.promote(release, "production"), "Succeeded")
+    _promote_to_production(stack, release)
 
 
 def by_standard_change(stack: Stack, version: str) -> None:
     """Take a new release to production without asking anybody."""
     release = integrated(stack, version)
     stack.change(release, release, **STANDARD)
+    _promote_to_production(stack, release)
+
+
+def _promote_to_production(stack: Stack, release: str) -> None:
+    """Also waits for the statuses that follow the promotion's, so that a comparison sees no late change."""
     stack.wait_for_phase(stack.promote(release, "production"), "Succeeded")
+    wait_for_change(stack, release, "Review")
+    eventually(lambda: stack.status("lfenv", "production").get("running") == release, f"{release} to be shown")
 
 
 def wait_for_change(stack: Stack, name: str, phase: str) -> None:

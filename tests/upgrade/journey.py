@@ -13,7 +13,7 @@ from lockflight.devcluster.operator import NAMESPACE
 from tests.commands import run_lockflight
 from tests.upgrade import history, scripts
 from tests.upgrade.installation import HUB, NEW_DIGEST, OLD_DIGEST, TARGET, Installation
-from tests.upgrade.procedure import attempt, commands, follow
+from tests.upgrade.procedure import assert_success, attempt, commands, follow
 from tests.upgrade.stored import BUSY, Stored, comparisons
 from tests.waiting import eventually
 
@@ -66,6 +66,7 @@ class Journey:
         self._upgrade_operator()
         self.checks.note("with the new operator, and the old charts of stacks and target clusters")
         self._nothing_changed(before, "1.0.0")
+        self._wait_for_records()
         self._audit_trail()
         for line, arguments in lines.items():
             with self.checks.that(f"lockflight {line} prints the same fields"):
@@ -92,6 +93,7 @@ class Journey:
         self._nothing_changed(before, "1.1.0")
         self._deploy_to_target_cluster("1.2.0")
         self._finish_open_work()
+        self._wait_for_records()
         for command in commands("4. Verify"):
             with self.checks.that(command):
                 follow(site, command)
@@ -152,7 +154,7 @@ class Journey:
                 follow(site, stack, STACK="remote", CLUSTER=TARGET)
 
     def _nothing_changed(self, before: Stored, version: str) -> None:
-        """Work queues are first in, first out, so the other objects were reconciled when the new release is through."""
+        """While a new release goes through, the operator has time to reconcile the other stacks."""
         with self.checks.that("a new release reaches production"):
             stack = self.site.stack(BUSY)
             history.to_production(stack, stack.release(version))
@@ -164,6 +166,15 @@ class Journey:
             with self.checks.that("a new release reaches the target cluster"):
                 stack = self.site.stack("remote")
                 history.to_production(stack, stack.release(version))
+
+    def _wait_for_records(self) -> None:
+        """The end of a promotion is recorded a moment after its status shows it."""
+
+        def recorded() -> bool:
+            return "DecisionWithoutRecord" not in run_lockflight(self.site.hub, "admin", "audit", "verify").stdout
+
+        with self.checks.that("every decision has its audit record"):
+            eventually(recorded, "the last audit records")
 
     def _audit_trail(self) -> None:
         folder, archive = self.site.folder, ("--archive", str(self.site.archive))
@@ -209,6 +220,6 @@ class Journey:
     def _lockflight(self, *arguments: str, person: str = "admin") -> str:
         """Run this checkout's command. Returns its output, and fails unless it succeeds and reads every object."""
         done = run_lockflight(self.site.hub, person, *arguments)
-        assert done.returncode == 0, f"exit code {done.returncode}: {done.stderr}{done.stdout}"
+        assert_success(done)
         assert "cannot be read" not in done.stderr, done.stderr
         return done.stdout

@@ -7,6 +7,7 @@ from tests.documents import ROOT
 from tests.upgrade.installation import HUB, NEW_DIGEST, TARGET, Installation, run
 
 _COMMAND = re.compile(r"^    (\S(?:.*\\\n)*.*)$", re.MULTILINE)
+_NOT_COMPARED = f"NotCompared: Helm's storage in {TARGET}/remote-production was not compared yet"
 
 
 def commands(heading: str) -> list[str]:
@@ -24,5 +25,10 @@ def attempt(site: Installation, command: str, **variables: str) -> subprocess.Co
 
 def follow(site: Installation, command: str, **variables: str) -> None:
     """Run a command, and fail unless it succeeds."""
-    done = attempt(site, command, **variables)
-    assert done.returncode == 0, f"{command}: exit code {done.returncode}: {done.stderr}{done.stdout}"
+    assert_success(attempt(site, command, **variables))
+
+
+def assert_success(done: subprocess.CompletedProcess[str]) -> None:
+    """`audit verify` may have one finding: in the first hour of a stack, its target cluster is not compared yet."""
+    too_young = "the audit trail has 1 problem(s)" in done.stderr and _NOT_COMPARED in " ".join(done.stdout.split())
+    assert done.returncode == 0 or too_young, f"exit code {done.returncode}: {done.stderr}{done.stdout}"
