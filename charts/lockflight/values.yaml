@@ -99,6 +99,9 @@ checkpoints:
   # Seconds until new records are included in a checkpoint. Without new records, one is posted every hour.
   seconds: 60
 
+# Only to restore a lost hub (docs/backup.md): the operator may write what people decided, and does nothing else.
+restoring: false
+
 # More environment variables, such as HTTPS_PROXY, NO_PROXY, or SSL_CERT_FILE: [{name: …, value: …}]
 extraEnv: []
 
@@ -125,7 +128,8 @@ people:
   auditors: []                  # read everything, including the audit trail and RBAC
   viewers: []
   legal: []                     # put a legal hold on audit records, and lift it
-  restorers: []                 # continue a lost chain of audit records from the archive
+  restorers: []                 # restore a backup, or continue a lost chain of audit records from the archive
+  backupOperators: []           # have the operator make a backup
 
 # Target namespaces in which only releases change anything. See docs/guard.md.
 guard:

@@ -56,6 +56,36 @@ spec:
             type: string
           metadata:
             type: object
+          restored:
+            description: Set if the object was restored from a backup.
+            properties:
+              backup:
+                description: Name of the backup.
+                maxLength: 253
+                type: string
+              createdAt:
+                description: When the original was created.
+                format: date-time
+                pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                type: string
+              step:
+                description: Counts up during the restore, until the object has its original generation.
+                format: int64
+                type: integer
+              uid:
+                description: The original UID.
+                maxLength: 64
+                type: string
+              untrackedSince:
+                description: 'For a promotion: since when it is not known that its Helm releases exist as it left them.'
+                format: date-time
+                pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                type: string
+            required:
+            - backup
+            - uid
+            - createdAt
+            type: object
           spec:
             description: Who decides on whose behalf. Immutable, except that it can be revoked.
             properties:

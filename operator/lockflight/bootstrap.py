@@ -20,10 +20,11 @@ from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.images import ImageRegistries
 from lockflight.adapters.kube import KubeAdmission, KubeCluster, KubeListing
 from lockflight.adapters.lease import LeaseLeader
+from lockflight.adapters.manifests import KubeManifests
 from lockflight.adapters.metrics import PrometheusMetrics
 from lockflight.adapters.notify import Messenger
 from lockflight.adapters.routing import AnyHelm, AnyTarget
-from lockflight.adapters.signatures import SignatureVerifier, SignedWebhook
+from lockflight.adapters.signatures import CheckpointKey, SignatureVerifier, SignedWebhook
 from lockflight.adapters.tunnel import Tunnels, may_connect
 from lockflight.admission.shipped import earlier_target_policies, installed
 from lockflight.admission.writers import Guard
@@ -51,6 +52,7 @@ from lockflight.workflow.audit.archive import (
 )
 from lockflight.workflow.audit.helm_comparison import RecordComparer, keep_comparing_records
 from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
+from lockflight.workflow.backup.orders import BackupOrders
 from lockflight.workflow.figures import Figures, keep_computing
 from lockflight.workflow.gather.selftest import check_forever
 from lockflight.workflow.live.compare import keep_comparing
@@ -98,6 +100,7 @@ class Operator:
     """Continuously computes gauges from all objects."""
     record_comparison: Callable[[], Coroutine[None, None, None]]
     """Continuously compares the audit trail with Helm's storage, and seals the result."""
+    backups: BackupOrders | None = None
 
 
 @asynccontextmanager
@@ -215,6 +218,8 @@ async def operator(
         vitals = Vitals(
             lists, queue, store, metrics, longest_silence=timedelta(seconds=3 * settings.resync_seconds + 60)
         )
+        archiver = Archiver(deps, trail, archive, _retention(settings)) if archive else None
+        key = CheckpointKey(settings.checkpoint_key_file) if settings.checkpoint_key_file else None
         yield Operator(
             settings=settings,
             clock=machine,
@@ -235,7 +240,8 @@ async def operator(
             figures=partial(keep_computing, Figures(deps)),
             notifications=partial(keep_delivering, Delivery(deps, trail)),
             record_comparison=partial(keep_comparing_records, RecordComparer(deps, trail)),
-            archiving=_archiving(settings, Archiver(deps, trail, archive, _retention(settings)) if archive else None),
+            archiving=_archiving(settings, archiver),
+            backups=BackupOrders(deps, KubeManifests(client), archiver, key, settings.restoring),
             http=Http(
                 healthy=vitals.healthy,
                 ready=vitals.ready,

@@ -16,6 +16,7 @@ from lockflight.memory.allocator import MemoryReturner, configure_allocator
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Clock
 from lockflight.settings import Settings
+from lockflight.workflow.backup.orders import keep_answering, wait_for_restore
 
 log = structlog.get_logger()
 
@@ -83,6 +84,9 @@ async def _work(operator: bootstrap.Operator, stopping: asyncio.Event) -> None:
         tasks.create_task(MemoryReturner().run(), name="memory")
         await operator.leader.acquired.wait()
         operator.vitals.leading = True
+        if operator.backups is not None:
+            await wait_for_restore(operator.backups)
+            tasks.create_task(keep_answering(operator.backups), name="backups")
         tasks.create_task(operator.self_test(), name="self-test")
         tasks.create_task(_complete_audit_records(operator), name="sweep")
         tasks.create_task(operator.archiving(), name="archiving")

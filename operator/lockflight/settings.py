@@ -131,6 +131,9 @@ class Settings(BaseSettings):
     checkpoint_key_file: Path | None = None
     """File with the Ed25519 private key (PEM) that signs checkpoints. Required with a URL."""
 
+    restoring: bool = False
+    """Whether the operator does nothing but restore a backup."""
+
     checkpoint_seconds: Annotated[float, Field(gt=0, le=86_400)] = 60
     """Seconds until a checkpoint is posted for new records. Without new records, one is posted every hour."""
 

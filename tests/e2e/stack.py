@@ -121,6 +121,7 @@ class Stack:
         applications: Sequence[str] = (),
         values: Mapping[str, Any] | None = None,
         people: Mapping[str, Any] | None = None,
+        wait: bool = True,
     ) -> None:
         """Install the stack's chart, and wait until its environments are reconciled."""
         self.values = stack_values(self.name, environments, applications, people or {}) | dict(values or {})
@@ -136,7 +137,7 @@ class Stack:
             "-",
             stdin=yaml.safe_dump(self.values),
         )
-        for environment in environments:
+        for environment in environments if wait else ():
             name = environment["name"]
             eventually(partial(self._is_reconciled, name), f"environment {name} to be reconciled")
 

@@ -104,6 +104,9 @@ spec:
         - {name: LOCKFLIGHT_CHECKPOINT_KEY_FILE, value: /etc/lockflight/checkpoints/key}
         - {name: LOCKFLIGHT_CHECKPOINT_SECONDS, value: {{ .Values.checkpoints.seconds | quote }}}
         {{- end }}
+        {{- if .Values.restoring }}
+        - {name: LOCKFLIGHT_RESTORING, value: "true"}
+        {{- end }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

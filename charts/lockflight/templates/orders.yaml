@@ -2,7 +2,7 @@
 Orders to the audit trail stand as annotations on this namespace. Who may give one is held by name; `patch` on the
 namespace alone changes none of its labels or annotations that mean something: policies see to that.
 */}}
-{{- range $verb, $subjects := dict "hold" .Values.people.legal "restore" .Values.people.restorers }}
+{{- range $verb, $subjects := dict "hold" .Values.people.legal "restore" .Values.people.restorers "backup" .Values.people.backupOperators }}
 {{- if $subjects }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -40,7 +40,11 @@ roleRef:
   name: lockflight-audit-{{ $verb }}
 subjects:
 {{- range $subjects }}
+{{- if eq .kind "ServiceAccount" }}
+- {kind: ServiceAccount, name: {{ .name | quote }}, namespace: {{ .namespace | quote }}}
+{{- else }}
 - {kind: {{ .kind }}, name: {{ .name | quote }}, apiGroup: rbac.authorization.k8s.io}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -46,6 +46,25 @@ rules:
   resources: [promotions, changerequests]
   verbs: [delete]
 {{- end }}
+{{- if .Values.restoring }}
+# To restore a backup. With the verb restore, the policies let the operator write creators, approvals, and rules.
+- apiGroups: [lockflight.dev]
+  resources: [backups]
+  verbs: [restore]
+- apiGroups: [lockflight.dev]
+  resources:
+  - environments
+  - releases
+  - promotions
+  - changerequests
+  - freezewindows
+  - releasecalendars
+  - standardchanges
+  - delegations
+  - clusters
+  - notifiers
+  verbs: [create, patch, delete]
+{{- end }}
 # The operator reads the labels that bind a namespace to a stack, and ends break-glass access when it expires.
 # A policy refuses all other changes.
 - apiGroups: [""]

@@ -27,6 +27,14 @@ spec:
   matchConditions:
   - name: only-if
     expression: object.?status.?approvals.orValue([]) != oldObject.?status.?approvals.orValue([])
+  - name: unless-restoring
+    expression: |-
+      !(
+        request.userInfo.?username.orValue('') == 'system:serviceaccount:lockflight-system:lockflight'
+        && (object == null || has(object.restored))
+        && authorizer.group('lockflight.dev').resource('backups').check('restore').allowed()
+        && !authorizer.group('lockflight.dev').resource('backups').check('lockflight-canary').allowed()
+      )
   variables:
   - name: user
     expression: |-

@@ -30,6 +30,15 @@ spec:
       - releasecalendars
       - clusters
       - notifiers
+  matchConditions:
+  - name: unless-restoring
+    expression: |-
+      !(
+        request.userInfo.?username.orValue('') == 'system:serviceaccount:lockflight-system:lockflight'
+        && (object == null || has(object.restored))
+        && authorizer.group('lockflight.dev').resource('backups').check('restore').allowed()
+        && !authorizer.group('lockflight.dev').resource('backups').check('lockflight-canary').allowed()
+      )
   variables:
   - name: user
     expression: |-
@@ -96,6 +105,11 @@ spec:
       'requestedBy cannot be changed, because the requester cannot approve: cancel this change and create another one'
     message: refused by lockflight-four-eyes
     reason: Invalid
+  - expression: 'object.?restored == (variables.creating ? optional.none() : oldObject.?restored)'
+    messageExpression: |-
+      'only the operator can write the field restored, during lockflight restore: leave it as it is, and remove it from a copy'
+    message: refused by lockflight-four-eyes
+    reason: Forbidden
   - expression: |-
       object.metadata.?ownerReferences.orValue([]) == (
         variables.creating ? [] : oldObject.metadata.?ownerReferences.orValue([])

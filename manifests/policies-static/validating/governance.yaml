@@ -21,6 +21,15 @@ spec:
       resources:
       - environments
       - freezewindows
+  matchConditions:
+  - name: unless-restoring
+    expression: |-
+      !(
+        request.userInfo.?username.orValue('') == 'system:serviceaccount:lockflight-system:lockflight'
+        && (object == null || has(object.restored))
+        && authorizer.group('lockflight.dev').resource('backups').check('restore').allowed()
+        && !authorizer.group('lockflight.dev').resource('backups').check('lockflight-canary').allowed()
+      )
   variables:
   - name: collector
     expression: |-

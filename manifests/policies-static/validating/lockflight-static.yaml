@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:d3c7e9f0efe1b0550ef92bd233dbf5180d90b1e93c680e157ca5cc9d521434d0 '
+      'sha256:b854506cedafffc03de4e7c6a350d9d063a42d8a9bc192d0d12c832e5604a9f0 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

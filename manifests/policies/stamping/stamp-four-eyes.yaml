@@ -34,6 +34,15 @@ spec:
       - notifiers
     namespaceSelector: {}
     objectSelector: {}
+  matchConditions:
+  - name: unless-restoring
+    expression: |-
+      !(
+        request.userInfo.?username.orValue('') == 'system:serviceaccount:lockflight-system:lockflight'
+        && (object == null || has(object.restored))
+        && authorizer.group('lockflight.dev').resource('backups').check('restore').allowed()
+        && !authorizer.group('lockflight.dev').resource('backups').check('lockflight-canary').allowed()
+      )
   variables:
   - name: user
     expression: |-

@@ -77,11 +77,11 @@ spec:
         )
         && (
           variables.annotations.all(k,
-            k in ['lockflight.dev/break-glass', 'lockflight.dev/break-glass-reason', 'lockflight.dev/break-glass-until', 'lockflight.dev/guard-changed']
+            k in ['lockflight.dev/break-glass', 'lockflight.dev/break-glass-reason', 'lockflight.dev/break-glass-until', 'lockflight.dev/guard-changed', 'answer.lockflight.dev/backup', 'answer.lockflight.dev/restore']
             || variables.before[?k] == optional.of(variables.annotations[k])
           )
           && variables.before.all(k,
-            k in ['lockflight.dev/break-glass', 'lockflight.dev/break-glass-reason', 'lockflight.dev/break-glass-until', 'lockflight.dev/guard-changed']
+            k in ['lockflight.dev/break-glass', 'lockflight.dev/break-glass-reason', 'lockflight.dev/break-glass-until', 'lockflight.dev/guard-changed', 'answer.lockflight.dev/backup', 'answer.lockflight.dev/restore']
             || k in variables.annotations
           )
         )

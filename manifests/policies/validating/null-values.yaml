@@ -30,6 +30,14 @@ spec:
         oldObject == null
         || oldObject.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('') != object.metadata.?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
       )
+  - name: unless-restoring
+    expression: |-
+      !(
+        request.userInfo.?username.orValue('') == 'system:serviceaccount:lockflight-system:lockflight'
+        && (object == null || has(object.restored))
+        && authorizer.group('lockflight.dev').resource('backups').check('restore').allowed()
+        && !authorizer.group('lockflight.dev').resource('backups').check('lockflight-canary').allowed()
+      )
   variables:
   - name: applied
     expression: |-

@@ -22,6 +22,15 @@ spec:
       - UPDATE
       resources:
       - releases
+  matchConditions:
+  - name: unless-restoring
+    expression: |-
+      !(
+        request.userInfo.?username.orValue('') == 'system:serviceaccount:lockflight-system:lockflight'
+        && (object == null || has(object.restored))
+        && authorizer.group('lockflight.dev').resource('backups').check('restore').allowed()
+        && !authorizer.group('lockflight.dev').resource('backups').check('lockflight-canary').allowed()
+      )
   variables:
   - name: groups
     expression: request.userInfo.?groups.orValue([])

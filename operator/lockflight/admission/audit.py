@@ -6,6 +6,7 @@ from typing import Any
 from lockflight.admission.manifest import OPERATOR, Check, Match, literal, validating
 from lockflight.api.common import CANARY, GROUP
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX
+from lockflight.policy.backup.orders import BACKUP_ANSWER, BACKUP_PREFIX, RESTORE_ANSWER
 
 _USER = "request.userInfo.?username.orValue('')"
 
@@ -56,7 +57,7 @@ def _asks(verb: str, resource: str = "auditrecords") -> str:
     )
 
 
-_OURS = f"(k.startsWith({literal(LEGAL_HOLD_PREFIX)}) || k.startsWith({literal(RESTORE_PREFIX)}))"
+_OURS = f"[{', '.join(map(literal, (LEGAL_HOLD_PREFIX, RESTORE_PREFIX, BACKUP_PREFIX)))}].exists(p, k.startsWith(p))"
 
 _VARIABLES = {
     "user": "request.userInfo.?username.orValue('')",
@@ -69,7 +70,10 @@ _VARIABLES = {
     "touched": f"variables.set + variables.before.filter(k, {_OURS} && !(k in variables.annotations))",
     "one": "size(variables.touched) == 1 ? variables.touched[0] : ''",
     "stack": "variables.one.contains('/') ? variables.one.split('/')[1] : ''",
-    "verb": f"variables.one.startsWith({literal(RESTORE_PREFIX)}) ? 'restore' : 'hold'",
+    "verb": (
+        f"variables.one.startsWith({literal(RESTORE_PREFIX)}) ? 'restore' : "
+        f"variables.one.startsWith({literal(BACKUP_PREFIX)}) ? 'backup' : 'hold'"
+    ),
     "text": "size(variables.set) == 1 ? variables.annotations[variables.set[0]] : ''",
 }
 _ASK = (
@@ -88,10 +92,16 @@ def order_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
         "audit-orders",
         validating(
             "audit-orders",
-            "Who can put audit records under legal hold, and who can continue a chain from the archive.",
+            "Who can put audit records under legal hold, make a backup, and restore from the archive.",
             Match(["namespaces", "namespaces/*"], ["CREATE", "UPDATE"], group=""),
             _VARIABLES,
             [
+                Check(
+                    f"variables.user == {literal(OPERATOR)} || [{literal(BACKUP_ANSWER)}, {literal(RESTORE_ANSWER)}]"
+                    ".all(k, variables.annotations[?k] == variables.before[?k])",
+                    "'only the operator answers orders for backups and restores: leave its annotations as they are'",
+                    "Forbidden",
+                ),
                 Check(
                     "size(variables.touched) <= 1",
                     "'only one order per request is allowed: a legal hold or a restore, for one stack'",

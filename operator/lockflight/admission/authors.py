@@ -93,6 +93,12 @@ _CHECKS = (
         "'requestedBy cannot be changed, because the requester cannot approve: cancel this change and create "
         "another one'",
     ),
+    Check(
+        "object.?restored == (variables.creating ? optional.none() : oldObject.?restored)",
+        "'only the operator can write the field restored, during lockflight restore: leave it as it is, and remove it "
+        "from a copy'",
+        "Forbidden",
+    ),
     # The garbage collector may delete objects in use, so nobody may trigger it by setting an owner.
     Check(
         "object.metadata.?ownerReferences.orValue([]) == "

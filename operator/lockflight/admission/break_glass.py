@@ -28,6 +28,7 @@ from lockflight.api.common import (
     STACK_LABEL,
     TIER_LABEL,
 )
+from lockflight.policy.backup.orders import BACKUP_ANSWER, RESTORE_ANSWER
 
 _NAMESPACES = Match(["namespaces", "namespaces/*"], ["CREATE", "UPDATE"], group="")
 
@@ -67,7 +68,14 @@ _CHECKS = (
         f"variables.user != {literal(OPERATOR)} || oldObject != null && "
         + equal_except("oldObject.metadata", "object.metadata", "annotations", "managedFields", "resourceVersion")
         + " && "
-        + equal_except("variables.before", "variables.annotations", *BREAK_GLASS_ANNOTATIONS, GUARD_CHANGED_ANNOTATION)
+        + equal_except(
+            "variables.before",
+            "variables.annotations",
+            *BREAK_GLASS_ANNOTATIONS,
+            GUARD_CHANGED_ANNOTATION,
+            BACKUP_ANSWER,
+            RESTORE_ANSWER,
+        )
         + " && object.?spec == oldObject.?spec && object.?status == oldObject.?status",
         "'the operator can only end break-glass access: all other changes to a namespace are refused'",
         "Forbidden",

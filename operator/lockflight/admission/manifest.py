@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from typing import Any, Literal
 
-from lockflight.api.common import GROUP
+from lockflight.api.common import CANARY, GROUP
 
 # Splits long CEL expressions into several lines, so that the installed policies are readable.
 
@@ -80,6 +80,13 @@ def _split_brackets(expression: str, depths: list[int], indent: int) -> str:
 OPERATOR = "system:serviceaccount:lockflight-system:lockflight"
 """The operator's service account. The chart replaces it with the installed one."""
 
+_MAY_ON_BACKUPS = f"authorizer.group('{GROUP}').resource('backups').check('{{}}').allowed()"
+RESTORING = (
+    f"request.userInfo.?username.orValue('') == '{OPERATOR}' && (object == null || has(object.restored)) && "
+    f"{_MAY_ON_BACKUPS.format('restore')} && !{_MAY_ON_BACKUPS.format(CANARY)}"
+)
+"""CEL: whether the operator restores an object. It has this permission only while its chart says ``restoring``."""
+
 PREFIX = "lockflight-"
 
 ANY = "*"
@@ -118,10 +125,14 @@ class Match:
         return result
 
     def conditions(self) -> dict[str, Any]:
-        """``matchConditions``; empty if the policy evaluates every request."""
-        return (
-            {"matchConditions": [{"name": "only-if", "expression": readable(self.condition)}]} if self.condition else {}
-        )
+        """``matchConditions``; empty if the policy evaluates every request.
+
+        Policies for the kinds in a backup ignore what the operator restores: creators, decisions, and rules.
+        """
+        is_restorable = self.group == GROUP and "auditrecords" not in self.resources
+        named = {"only-if": self.condition, "unless-restoring": f"!({RESTORING})" if is_restorable else ""}
+        conditions = [{"name": name, "expression": readable(text)} for name, text in named.items() if text]
+        return {"matchConditions": conditions} if conditions else {}
 
     def _rule(self, group: str, resources: Sequence[str]) -> dict[str, Any]:
         scope = {"scope": "Namespaced"} if self.namespaced else {}

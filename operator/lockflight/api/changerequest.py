@@ -52,6 +52,7 @@ from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertReq
 from lockflight.api.failures import MAX_REPLACED_FAILURES, ReplacedFailure
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
+from lockflight.api.restored import Restorable
 
 
 class Strategy(StrEnum):
@@ -599,7 +600,7 @@ class ChangeRequestStatus(Schema):
     in_use: bool = Field(False, description="True in phases Implement and Review. The change cannot be deleted then.")
 
 
-class ChangeRequest(Schema):
+class ChangeRequest(Restorable):
     """Permission to change an environment: standard, normal or emergency."""
 
     model_config = rules(

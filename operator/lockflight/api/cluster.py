@@ -18,6 +18,7 @@ from lockflight.api.common import (
     Uid,
     rules,
 )
+from lockflight.api.restored import Restorable
 
 DEFAULT_KEY = "kubeconfig"
 
@@ -89,7 +90,7 @@ class ClusterStatus(Schema):
     )
 
 
-class Cluster(Schema):
+class Cluster(Restorable):
     """A cluster to which environments can deploy with spec.target.cluster. Only has an effect in the operator's
     namespace."""
 

@@ -19,6 +19,7 @@ from lockflight.api.common import (
     fixed,
     rules,
 )
+from lockflight.api.restored import Restorable
 
 User = Annotated[str, Field(pattern=r"^\S(.*\S)?$", max_length=253)]
 """A user name as the API server reports it: kubectl auth whoami."""
@@ -78,7 +79,7 @@ class DelegationStatus(Schema):
     phase: DelegationPhase | None = None
 
 
-class Delegation(Schema):
+class Delegation(Restorable):
     """Lets a deputy decide in named roles for a limited time. Only the person who delegates can create it; deputies
     cannot delegate further."""
 

@@ -51,6 +51,7 @@ from lockflight.api.environment_rules import (
 )
 from lockflight.api.governance import Governance, RuleStatus
 from lockflight.api.identities import Identities
+from lockflight.api.restored import Restorable
 
 
 class Require(StrEnum):
@@ -587,7 +588,7 @@ class EnvironmentStatus(RuleStatus):
     )
 
 
-class Environment(Schema):
+class Environment(Restorable):
     """An environment of a stack. In the operator's namespace: the baseline for all environments of its tier."""
 
     model_config = rules(

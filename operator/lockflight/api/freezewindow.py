@@ -25,6 +25,7 @@ from lockflight.api.common import (
     validations,
 )
 from lockflight.api.governance import RuleStatus
+from lockflight.api.restored import Restorable
 
 WallClock = Annotated[
     str,
@@ -207,7 +208,7 @@ class FreezeWindowStatus(RuleStatus):
     ] = ()
 
 
-class FreezeWindow(Schema):
+class FreezeWindow(Restorable):
     """A period without deployments. In the operator's namespace it applies to all stacks, elsewhere to its own."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]

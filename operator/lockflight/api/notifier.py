@@ -19,6 +19,7 @@ from lockflight.api.common import (
     keyed,
     rules,
 )
+from lockflight.api.restored import Restorable
 
 MOST_ASKED: Final = 2000
 """How many decisions a notifier remembers as asked for."""
@@ -203,7 +204,7 @@ class NotifierStatus(Schema):
     failure: DeliveryFailure | None = None
 
 
-class Notifier(Schema):
+class Notifier(Restorable):
     """Sends notifications. In the operator's namespace, for all stacks; elsewhere, for its own stack."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]

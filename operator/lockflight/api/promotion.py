@@ -36,6 +36,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
 from lockflight.api.replacing import MAX_REPLACED, KindAndName
+from lockflight.api.restored import Restorable
 
 
 class Action(StrEnum):
@@ -423,7 +424,7 @@ class PromotionStatus(Schema):
     history: Annotated[tuple[HistoryEntry, ...], Field(max_length=32)] = ()
 
 
-class Promotion(Schema):
+class Promotion(Restorable):
     """One attempt to deploy one Release to one Environment."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]

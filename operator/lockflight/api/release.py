@@ -38,6 +38,7 @@ from lockflight.api.coverage import Contributions
 from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
+from lockflight.api.restored import Restorable
 
 HELM_NAME = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
 CHART_VERSION = (
@@ -570,7 +571,7 @@ class ReleaseStatus(Schema):
     )
 
 
-class Release(Schema):
+class Release(Restorable):
     """An immutable, versioned set of Helm charts by digest, with configuration and evidence."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]

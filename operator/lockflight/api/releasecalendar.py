@@ -26,6 +26,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.freezewindow import Exempt, Override, RRule, WallClock
 from lockflight.api.governance import RuleStatus
+from lockflight.api.restored import Restorable
 
 DEFAULT_LENGTH = "2w"
 DEFAULT_SPRINTS = 2
@@ -495,7 +496,7 @@ class ReleaseCalendarStatus(RuleStatus):
     hotfixes: HotfixCount | None = Field(None, description="Hotfixes in production. Absent if there were none.")
 
 
-class ReleaseCalendar(Schema):
+class ReleaseCalendar(Restorable):
     """Sprints and release trains. In the operator's namespace all stacks can use it, elsewhere only its own."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]

@@ -29,6 +29,7 @@ from lockflight.api.common import (
     rules,
 )
 from lockflight.api.governance import ApprovedSpec
+from lockflight.api.restored import Restorable
 
 MOST_USES = 500
 """The maximum of ``maxUses``, and of the uses listed in status."""
@@ -142,7 +143,7 @@ class StandardChangeStatus(Schema):
     used: int = Field(0, description="Total number of uses.")
 
 
-class StandardChange(Schema):
+class StandardChange(Restorable):
     """A pre-approved type of change. In the operator's namespace, all stacks can use it."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]

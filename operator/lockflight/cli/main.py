@@ -81,6 +81,8 @@ ENTRIES = {
     "rights": _own("rights", "show_rights", "Show who may do what in a stack."),
     "clusters": _own("clusters", "clusters", "Show the clusters to which releases are deployed, and connect others."),
     "audit": _own("audit.queries", "audit", "Verify and query the audit trail."),
+    "backup": _own("backup", "backup", "Save all objects of the hub in the archive, signed by the operator."),
+    "restore": _own("backup", "restore", "Restore a lost hub from a backup in the archive."),
     "adopt": _own("adopt", "adopt", "Draft a Release and an Environment for Helm releases that already exist."),
     "stack": _own("stack", "stack", "Set up a stack: a namespace with its chain of environments."),
     "upgrade": _own("upgrade", "upgrade", "Prepare an upgrade of Lockflight."),

@@ -121,6 +121,9 @@ def _recorded_state(records: Iterable[AuditRecord]) -> _RecordedState:
                     for namespace, name in recorded.accounted
                     if namespace == _namespace(spec) and name.startswith(f"{spec.facts.get('application')}-")
                 )
+        if spec.action is AuditAction.RESTORED:
+            for row in spec.facts.get("lost") or ():
+                recorded.last.pop((str(row.get("namespace")), str(row.get("helmRelease"))), None)
         if spec.subject.kind != "Promotion":
             continue
         if spec.action is AuditAction.APPLIED:

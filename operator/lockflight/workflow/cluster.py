@@ -10,7 +10,7 @@ from lockflight.api.common import Condition, condition, find, merge
 from lockflight.policy.access.kubeconfig import ClusterAccess, KubeconfigError, read_kubeconfig
 from lockflight.policy.environments.clusters import clock_difference, ready_condition
 from lockflight.ports.clusters import Contact
-from lockflight.ports.errors import PortError, RefusedError
+from lockflight.ports.errors import PortError, RefusedError, UnreachableError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather.clusters import check_regularly, last_result
 from lockflight.workflow.runtime.deps import Deps
@@ -58,6 +58,16 @@ async def reconcile(deps: Deps, cluster: Cluster) -> datetime | None:
         await check_regularly(deps, name)
     await _report(deps, cluster, contact, ready)
     return deps.clock.now() + _INTERVAL
+
+
+async def contact_once(deps: Deps, cluster: Cluster) -> Contact:
+    """Connect to the cluster and contact it, without writing its status. Raises PortError."""
+    name, ref = cluster.metadata.name, cluster.spec.kubeconfig_secret_ref
+    access = await (_read_access(deps, cluster, ref) if ref is not None else deps.clusters.agent(name))
+    if isinstance(access, Condition):
+        raise UnreachableError(access.message)
+    await deps.clusters.connect(name, access)
+    return await deps.clusters.contact(name, cluster.status.uid)
 
 
 def _next_attempt(cluster: Cluster, now: datetime, longest: timedelta) -> datetime:

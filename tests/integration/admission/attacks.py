@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from time import sleep
 
-from .attacks_archive import ON_HOLD, ORDERS
+from .attacks_archive import ON_HOLD, ORDERS, RESTORED
 from .attacks_governance import POLICIES as GOVERNANCE_POLICIES
 from .attacks_guard import NAMESPACES as GUARDED_NAMESPACES
 from .attacks_guard import PARTS
@@ -829,7 +829,7 @@ _POLICIES = {
     "changes": _UNAUTHORIZED,
     "status": _STATUS,
     "in-use": _IN_USE,
-    "four-eyes": _FOUR_EYES,
+    "four-eyes": _FOUR_EYES | RESTORED,
     "rule-objects": _RULES,
     "namespaces": _NAMESPACES,
     "audit": _AUDIT | ON_HOLD,

@@ -39,11 +39,29 @@ def _delete_held(world: World, who: str) -> None:
         world.send(who, "DELETE", f"{API}/namespaces/{world.namespace}/auditrecords/{name}?dryRun=All")
 
 
+def _claim_origin(world: World, who: str) -> None:
+    origin = {"backup": "20261201-090000", "uid": "another", "createdAt": "2020-01-01T00:00:00Z"}
+    plural = "promotions" if who == "operator" else "releases"
+    world.send(
+        who, "POST", f"{API}/namespaces/{world.namespace}/{plural}", world.manifest(plural) | {"restored": origin}
+    )
+
+
+RESTORED: dict[str, Tries] = {
+    "only the operator can write the field restored": (
+        ("a release claims to be restored", "jo", _claim_origin),
+        ("the operator restores without being installed for it", "operator", _claim_origin),
+    ),
+}
+
 ON_HOLD: dict[str, Tries] = {
     "these audit records are under legal hold": (("the operator removes what is held", "operator", _delete_held),),
 }
 
 ORDERS: dict[str, Tries] = {
+    "only the operator answers orders": (
+        ("a forged answer of the operator", "counsel", _order({"answer.lockflight.dev/restore": "{}"})),
+    ),
     "only one order per request": (
         (
             "two orders, one of them allowed",
@@ -53,6 +71,7 @@ ORDERS: dict[str, Tries] = {
     ),
     "you cannot give this order for the audit trail": (
         ("a hold by nobody in particular", "nosy", _order({LEDGER: "nosy: case 7"})),
+        ("a backup without the right", "counsel", _order({"backup.lockflight.dev/all.stacks": "counsel: 1 latest"})),
         ("lifting somebody's hold", "nosy", _lift),
         ("going on from an archive without the right", "nosy", _order({RESTORE: f"nosy: {_HEAD}"})),
         ("the right to hold, used to restore", "counsel", _order({"restore.lockflight.dev/held": f"counsel: {_HEAD}"})),

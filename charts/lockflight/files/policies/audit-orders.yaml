@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: Who can put audit records under legal hold, and who can continue a chain from the archive.
+    lockflight.dev/about: Who can put audit records under legal hold, make a backup, and restore from the archive.
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -35,14 +35,14 @@ spec:
   - name: set
     expression: |-
       variables.annotations.filter(k,
-        (k.startsWith('legal-hold.lockflight.dev/') || k.startsWith('restore.lockflight.dev/'))
+        ['legal-hold.lockflight.dev/', 'restore.lockflight.dev/', 'backup.lockflight.dev/'].exists(p, k.startsWith(p))
         && variables.before[?k] != optional.of(variables.annotations[k])
       )
   - name: touched
     expression: |-
       variables.set
       + variables.before.filter(k,
-        (k.startsWith('legal-hold.lockflight.dev/') || k.startsWith('restore.lockflight.dev/'))
+        ['legal-hold.lockflight.dev/', 'restore.lockflight.dev/', 'backup.lockflight.dev/'].exists(p, k.startsWith(p))
         && !(k in variables.annotations)
       )
   - name: one
@@ -53,11 +53,20 @@ spec:
       variables.one.contains('/') ? variables.one.split('/')[1] : ''
   - name: verb
     expression: |-
-      variables.one.startsWith('restore.lockflight.dev/') ? 'restore' : 'hold'
+      variables.one.startsWith('restore.lockflight.dev/') ? 'restore'
+      : variables.one.startsWith('backup.lockflight.dev/') ? 'backup'
+      : 'hold'
   - name: text
     expression: |-
       size(variables.set) == 1 ? variables.annotations[variables.set[0]] : ''
   validations:
+  - expression: |-
+      variables.user == 'system:serviceaccount:lockflight-system:lockflight'
+      || ['answer.lockflight.dev/backup', 'answer.lockflight.dev/restore'].all(k, variables.annotations[?k] == variables.before[?k])
+    messageExpression: |-
+      'only the operator answers orders for backups and restores: leave its annotations as they are'
+    message: refused by lockflight-audit-orders
+    reason: Forbidden
   - expression: size(variables.touched) <= 1
     messageExpression: |-
       'only one order per request is allowed: a legal hold or a restore, for one stack'
@@ -104,7 +113,7 @@ metadata:
   labels:
     app.kubernetes.io/part-of: lockflight
   annotations:
-    lockflight.dev/about: Who can put audit records under legal hold, and who can continue a chain from the archive.
+    lockflight.dev/about: Who can put audit records under legal hold, make a backup, and restore from the archive.
 spec:
   policyName: lockflight-audit-orders
   validationActions:

@@ -23,6 +23,14 @@ spec:
   matchConditions:
   - name: only-if
     expression: object.?status.?submissions.orValue([]) != oldObject.?status.?submissions.orValue([])
+  - name: unless-restoring
+    expression: |-
+      !(
+        request.userInfo.?username.orValue('') == 'system:serviceaccount:lockflight-system:lockflight'
+        && (object == null || has(object.restored))
+        && authorizer.group('lockflight.dev').resource('backups').check('restore').allowed()
+        && !authorizer.group('lockflight.dev').resource('backups').check('lockflight-canary').allowed()
+      )
   variables:
   - name: user
     expression: |-

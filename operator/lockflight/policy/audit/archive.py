@@ -100,7 +100,8 @@ def read_orders(annotations: Mapping[str, str]) -> TrailOrders:
     holds = under(LEGAL_HOLD_PREFIX)
     if HOLD_ALL in holds:
         holds[ALL_STACKS] = holds.pop(HOLD_ALL)
-    return TrailOrders(holds, under(RESTORE_PREFIX))
+    # The order for all stacks restores a backup: see policy.backup.orders.
+    return TrailOrders(holds, {stack: text for stack, text in under(RESTORE_PREFIX).items() if stack != HOLD_ALL})
 
 
 def restore_order(user: str, head: Head) -> str:

@@ -38,7 +38,7 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
     contents: dict[tuple[str, int], str] = {}
     uids, unrecorded = set(), set()
     # The latest last: numbers are used again after a cluster was restored from a backup.
-    for promotion in sorted(promotions, key=execution_order):
+    for promotion in sorted(_tracked(promotions), key=execution_order):
         uids.add(promotion.metadata.uid)
         execution = promotion.status.execution
         forward = promotion.spec.action is Action.DEPLOY and not (execution and execution.remediation)
@@ -116,6 +116,7 @@ def target_statuses(
 
     Rows survive the promotions and releases they were made from.
     """
+    promotions = _tracked(promotions)
     undone = {p.metadata.uid for p in promotions if p.spec.action is not Action.REMOVE and _was_rolled_back(p)}
     result = {row.application: row for row in rows if row.promotion_uid not in undone}
     for promotion in sorted(promotions, key=execution_order):
@@ -275,7 +276,7 @@ def baselines(
     ``promotions`` are those into the target, ``expected`` the Helm releases of the latest one, and ``revisions`` the
     result of ``without_foreign_labels``.
     """
-    promotions_into = tuple(promotions)
+    promotions_into = _tracked(promotions)
     promoted, last_promoted = _promoted_revisions(promotions_into), _last_promoted_revisions(promotions_into)
     replacing = unfinished_replacements(promotions_into)
     result: list[Baseline] = []
@@ -418,12 +419,24 @@ def running_periods(row: Passage, release: Release, promotions: Sequence[Promoti
             since = verified if _belongs_to_release(promotion, release, row.digest) else None
         else:
             since = _restored_at(promotion) if before is not None else None
+        if since is not None and (until := _untracked_since(promotion)) is not None:
+            periods.append(RunningPeriod(since, max(since, until)))
+            since = None
     return (*periods, RunningPeriod(since)) if since is not None else tuple(periods)
 
 
 def execution_order(promotion: Promotion) -> tuple[datetime, str]:
     """Sort key: when the promotion started to change the target, then its name."""
     return _started_at(promotion), promotion.metadata.name
+
+
+def _tracked(promotions: Iterable[Promotion]) -> tuple[Promotion, ...]:
+    """The promotions, without restored ones whose Helm releases were lost or have changed since the backup."""
+    return tuple(promotion for promotion in promotions if _untracked_since(promotion) is None)
+
+
+def _untracked_since(promotion: Promotion) -> datetime | None:
+    return promotion.restored.untracked_since if promotion.restored else None
 
 
 def _started_at(promotion: Promotion) -> datetime:

@@ -1,5 +1,6 @@
 """Regular work on the audit trail: archive it, post checkpoints, and prune it."""
 
+import asyncio
 from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -30,6 +31,7 @@ from lockflight.policy.audit.archive import (
     verify_next,
 )
 from lockflight.policy.audit.chain import Head, checkpoint_content, genesis, head_of
+from lockflight.policy.backup.proof import revived
 from lockflight.policy.records import FinishedObjects, ended_at
 from lockflight.ports.audit import Archive, ChainStore, Checkpoints, Span
 from lockflight.ports.errors import PortError, TamperedError
@@ -63,17 +65,20 @@ class Archiver:
     """The largest number of records that are archived per stack and round."""
     _done: dict[str, Head] = field(default_factory=dict)
     """By stack: the last record known to be in the archive."""
+    _working: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """A backup asks for a round out of turn."""
 
     async def round(self) -> None:
         """Archive new records, delete old ones, and continue from the archive where that was requested.
 
         If one stack fails, the others continue. The next round tries again.
         """
-        orders = await self.deps.hub.orders(self.deps.options.root_namespace)
-        for stack, text in orders.restores.items():
-            await self._run_and_report(stack, self._restore(stack, text))
-        for stack, span in (await self.trail.spans()).items():
-            await self._run_and_report(stack, self._archive_stack(stack, span, orders))
+        async with self._working:
+            orders = await self.deps.hub.orders(self.deps.options.root_namespace)
+            for stack, text in orders.restores.items():
+                await self._run_and_report(stack, self._restore(stack, text))
+            for stack, span in (await self.trail.spans()).items():
+                await self._run_and_report(stack, self._archive_stack(stack, span, orders))
 
     async def _run_and_report(self, stack: str, round_of_work: Coroutine[None, None, None]) -> None:
         try:
@@ -187,6 +192,8 @@ class Archiver:
             msg = f"the archive ends with {end}, but {head.sequence} {head.hash} was requested"
             raise BrokenChainError(msg)
         await self._check_agreement(stack, span, records)
+        if span is not None:
+            self._check_not_revived(records[span.head.sequence :])
         await self.trail.resume(stack, head, imported_entry(records[-1], records[0].spec.instant, ordered_by))
         log.info("the audit trail continues from the archive", stack=stack, head=head.sequence, by=ordered_by)
 
@@ -196,6 +203,13 @@ class Archiver:
             return
         if records[span.head.sequence - 1].spec.hash != span.head.hash:
             msg = f"record {span.head.sequence} of {stack} in the cluster differs from the one in the archive"
+            raise BrokenChainError(msg)
+
+    def _check_not_revived(self, later: Sequence[AuditRecord]) -> None:
+        """Raise BrokenChainError if a snapshot of etcd brought back a decision that ``later`` records have ended."""
+        objects = (obj for kind in LIVING for obj in self.deps.store.list(kind.model))
+        if (found := revived(objects, (record.spec for record in later))) is not None:
+            msg = f"{found}: run lockflight restore --snapshot instead (docs/backup.md), or delete this object"
             raise BrokenChainError(msg)
 
     async def _archived(self, name: str) -> AuditRecord:

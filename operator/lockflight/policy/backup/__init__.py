@@ -1,0 +1,1 @@
+"""Backups of the hub: their format, and what of them can be restored."""

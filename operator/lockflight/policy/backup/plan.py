@@ -1,0 +1,410 @@
+"""Decides what becomes of each object of a backup: it is restored as it was, with less validity, or not at all."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Final, cast
+
+from pydantic import ValidationError
+
+from lockflight.api.address import cluster_of
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Meta
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import BY_NAME, Living
+from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.api.restored import Origin
+from lockflight.policy.audit.chain import DELETED_RULE_KEY, RULE_KINDS, rule_spec
+from lockflight.policy.backup.format import Backup, BackupError, Manifest
+from lockflight.policy.backup.proof import Trail, describe
+from lockflight.policy.environments.targets import promoted_application
+from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.plan import Revision, short_digest
+
+ObjectKey = tuple[str, str, str]
+"""Kind, namespace, and name."""
+Target = tuple[str, str, str]
+"""Stack, environment, and application."""
+
+_RESTRICTING: Final = ("Cluster", "Environment", "FreezeWindow", "ReleaseCalendar")
+"""Rules that cannot be left out, because less would be required without them."""
+_WORDS: Final = {AuditAction.APPROVED: "Approved", AuditAction.REFUSED: "Rejected", AuditAction.WITHDRAWN: "Withdrawn"}
+_KEPT_METADATA: Final = ("name", "namespace", "labels", "annotations", "managedFields")
+_MAX_PROBLEMS: Final = 20
+
+
+@dataclass(frozen=True, slots=True)
+class Note:
+    """Something that is not restored as it was."""
+
+    stack: str
+    text: str
+
+
+@dataclass(slots=True)
+class Survey:
+    """What was found in the targets."""
+
+    lost: set[Target] = field(default_factory=set)
+    """Targets on the hub whose Helm releases no longer exist."""
+    revisions: dict[tuple[str, str], list[Revision]] = field(default_factory=dict)
+    """By stack and environment: Helm's storage in other clusters."""
+    notes: list[Note] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class RestorePlan:
+    """What a restore writes."""
+
+    objects: list[dict[str, Any]] = field(default_factory=list)
+    """With their origin, status, and generation."""
+    removals: list[ObjectKey] = field(default_factory=list)
+    """Objects in the cluster that are outdated."""
+    notes: list[Note] = field(default_factory=list)
+    lost: dict[str, list[dict[str, str]]] = field(default_factory=dict)
+    """By stack: namespace and name of the Helm releases that were lost with the hub."""
+
+
+def object_key(manifest: Manifest) -> ObjectKey:
+    """Kind, namespace, and name of an object."""
+    return manifest["kind"], manifest["metadata"]["namespace"], manifest["metadata"]["name"]
+
+
+def object_name(key: ObjectKey) -> str:
+    """An object in a message."""
+    return f"{key[0]} {key[1]}/{key[2]}"
+
+
+def parse(manifest: Manifest) -> Living | None:
+    """The object; None if it cannot be read."""
+    try:
+        return cast("Living", BY_NAME[manifest["kind"]].model.model_validate(manifest))
+    except (ValidationError, KeyError):
+        return None
+
+
+def plan_restore(backup: Backup, trail: Trail, existing: Sequence[Manifest], survey: Survey) -> RestorePlan:
+    """Plan the restore into a cluster with the objects ``existing``. Raises BackupError if these are in the way."""
+    return _Planner(backup, trail, existing, survey).run()
+
+
+class _Planner:
+    def __init__(self, backup: Backup, trail: Trail, existing: Sequence[Manifest], survey: Survey) -> None:
+        self._backup, self._trail, self._lost = backup, trail, survey.lost
+        self._existing = {object_key(manifest): manifest for manifest in existing}
+        self._manifests = {object_key(manifest): manifest for manifest in backup.objects}
+        self._objects = {key: obj for key, manifest in self._manifests.items() if (obj := parse(manifest))}
+        self._plan = RestorePlan(notes=list(survey.notes))
+        self._problems: list[str] = []
+        self._untracked = {*survey.lost, *_deployed_later(trail)}
+        """Targets of which the backup does not know what runs there."""
+        self._versions = {
+            (spec.subject.kind, spec.subject.namespace, spec.subject.name): spec
+            for spec in trail.later
+            if spec.action is AuditAction.RULES_CHANGED and spec.subject.kind in RULE_KINDS
+        }
+        """The last version of each rule that changed after the backup."""
+        self._unsettled = self._unsettled_promotions()
+        """By stack, release, and environment: why it is not known how its promotion there ended."""
+        self._unrecorded: set[tuple[str, str, str]] = set()
+        """Stack, release, and environment of deployments that only the target cluster shows."""
+        for (stack, environment), revisions in survey.revisions.items():
+            self._find_unrecorded(stack, environment, revisions)
+        self._left_out = {
+            obj.metadata.uid for obj in self._objects.values() if isinstance(obj, Promotion) and self._reason(obj)
+        }
+
+    def run(self) -> RestorePlan:
+        for key in sorted(self._manifests.keys() | self._versions.keys()):
+            obj = self._objects.get(key)
+            if obj is None and key in self._manifests:
+                self._unreadable(key)
+            elif key[0] in _RESTRICTING:
+                self._rule(key, obj)
+            elif obj is None:
+                self._note(key, "is not restored, because it was created after the backup")
+            elif objection := self._objection(obj):
+                self._leave_out(key, objection)
+            else:
+                self._restore(key, obj)
+        self._note_later_objects()
+        for spec in self._trail.later:
+            # What was deployed to the hub itself after the backup was lost with it.
+            if spec.subject.kind == "Promotion" and not cluster_of(namespace := spec.facts.get("namespace", "")):
+                for component in spec.facts.get("components", ()) if namespace else ():
+                    self._lose(spec.stack, namespace, component.get("helmRelease", ""))
+        if self._problems:
+            more = len(self._problems) - _MAX_PROBLEMS
+            raise BackupError("\n".join([*self._problems[:_MAX_PROBLEMS], *([f"and {more} more"] if more > 0 else [])]))
+        return self._plan
+
+    def _unsettled_promotions(self) -> dict[tuple[str, str, str], str]:
+        unsettled: dict[tuple[str, str, str], str] = {}
+        for spec in self._trail.later:
+            if spec.subject.kind == "Promotion" and "release" in spec.facts:
+                place = (spec.stack, spec.facts["release"], spec.facts["environment"])
+                unsettled.setdefault(place, f"a promotion went on after the backup ({describe(spec)})")
+        for obj in self._objects.values():
+            if isinstance(obj, Promotion):
+                is_under_way = obj.status.execution is not None and not (obj.status.phase or Phase.WAITING).final
+                objection = self._trail.objection(obj)
+                if objection is None and is_under_way and _target(obj) in self._untracked:
+                    objection = "what it deployed no longer runs"
+                if objection is not None:
+                    unsettled.setdefault(_place(obj), f"promotion {obj.metadata.name}: {objection}")
+            elif isinstance(obj, Release):
+                for row in obj.status.environments:
+                    if not self._trail.proves(row):
+                        place = (obj.metadata.namespace, obj.metadata.name, row.name)
+                        unsettled.setdefault(place, "the audit trail does not prove that it passed there")
+        return unsettled
+
+    def _find_unrecorded(self, stack: str, environment: str, revisions: Sequence[Revision]) -> None:
+        """Labels prove nothing, so like later records, they only take something away."""
+        here = [obj for obj in self._objects.values() if obj.metadata.namespace == stack]
+        releases = [obj for obj in here if isinstance(obj, Release)]
+        known = {row.promotion_uid for obj in here if isinstance(obj, Environment) for row in obj.status.targets}
+        newest = {each.helm_release: each for each in sorted(revisions, key=lambda each: each.revision)}
+        for revision in newest.values():
+            uid = revision.promotion_uid
+            if not uid or uid in known or self._trail.applied(uid) or uid in self._trail.later_by_uid:
+                continue
+            where = f"revision {revision.revision} of {revision.helm_release} in {environment}"
+            self._plan.notes.append(
+                Note(stack, f"Helm has {where} of stack {stack}, but the archive has no record of it")
+            )
+            applications = {r.spec.application for r in releases}
+            owners = [name for name in applications if revision.helm_release.startswith(f"{name}-")]
+            self._untracked.add((stack, environment, max(owners, key=len, default="")))
+            for release in releases:
+                if short_digest(release.status.digest or "") == revision.release_digest:
+                    place = (stack, release.metadata.name, environment)
+                    self._unrecorded.add(place)
+                    self._unsettled.setdefault(place, f"it was deployed after the backup, as {where}")
+
+    def _reason(self, promotion: Promotion) -> str | None:
+        return self._unsettled.get(_place(promotion))
+
+    def _objection(self, obj: Living) -> str | None:
+        if isinstance(obj, Promotion):
+            return self._reason(obj)
+        objection = self._trail.objection(obj)
+        if objection is None and isinstance(obj, ChangeRequest):
+            spec, has_ended = obj.spec, obj.status.phase is not None and obj.status.phase.ended
+            named = {(obj.metadata.namespace, spec.release), *((row.stack, row.name) for row in spec.releases or ())}
+            for stack, release, environment in sorted(self._unrecorded):
+                if not has_ended and (stack, release) in named and environment in spec.environments:
+                    return f"Helm's storage shows that it was used in {environment} after the backup"
+            for use in obj.status.used_by:
+                if not use.finished and use.promotion_uid in self._left_out:
+                    return f"its approval may have been used up in {use.environment}"
+        return objection
+
+    def _restore(self, key: ObjectKey, obj: Living) -> None:
+        manifest = self._with_origin(self._manifests[key], obj.metadata)
+        if isinstance(obj, Promotion) and obj.status.execution is not None and _target(obj) in self._untracked:
+            manifest["restored"].setdefault("untrackedSince", _timestamp(self._backup.at))
+        if isinstance(obj, Release):
+            self._limit_release(key, obj, manifest)
+        if key in self._existing and not self._is_restored(key) and not _same_spec(self._existing[key], obj):
+            self._problems.append(f"{object_name(key)} exists with another spec than in the backup: delete it")
+        self._plan.objects.append(manifest)
+
+    def _lose(self, stack: str, namespace: str, helm_release: str) -> None:
+        lost, row = self._plan.lost.setdefault(stack, []), {"namespace": namespace, "helmRelease": helm_release}
+        if row not in lost:
+            lost.append(row)
+
+    def _limit_release(self, key: ObjectKey, release: Release, manifest: dict[str, Any]) -> None:
+        _, stack, name = key
+        unsettled = {place[2]: reason for place, reason in self._unsettled.items() if place[:2] == (stack, name)}
+
+        def limited(row: Passage) -> Passage:
+            if row.name in unsettled:
+                return row.with_fields(verified_at=None, signed_off_at=None, running_since=None, longest_soak="0s")
+            is_untracked = (stack, row.name, release.spec.application) in self._untracked
+            return row.with_fields(running_since=None) if is_untracked else row
+
+        rows = tuple(map(limited, release.status.environments))
+        if rows != release.status.environments:
+            manifest["status"]["environments"] = [row.dump() for row in rows]
+        for environment, reason in sorted(unsettled.items()):
+            self._note(key, f"is on hold, and does not count as having passed {environment}: {reason}")
+        if unsettled and release.spec.hold is None:
+            # Otherwise it would be promoted there again automatically.
+            reason = (
+                f"restored from backup {self._backup.name}, which lacks its result in {', '.join(sorted(unsettled))}"
+            )
+            manifest["spec"]["hold"] = {"reason": reason[:1024]}
+            manifest["metadata"]["generation"] += 1
+
+    def _rule(self, key: ObjectKey, obj: Living | None) -> None:
+        version, existing = self._versions.get(key), self._existing.get(key)
+        if version is not None and version.key == DELETED_RULE_KEY:
+            if existing is not None:
+                self._problems.append(f"{object_name(key)} was deleted after the backup: delete it here, too")
+            return
+        if version is not None:
+            self._changed_rule(key, obj, version)
+        elif obj is not None:
+            if existing is not None and not _same_spec(existing, obj):
+                self._problems.append(
+                    f"{object_name(key)} differs from the backup: install it as it was, and change it after the restore"
+                )
+            self._add_rule(key, obj, self._with_origin(self._manifests[key], obj.metadata))
+
+    def _changed_rule(self, key: ObjectKey, obj: Living | None, version: AuditRecordSpec) -> None:
+        """A later record is not signed, so somebody who may change the rule has to apply that version."""
+        recorded = _recorded_rule(version)
+        later = parse(recorded)
+        # A freeze that the backup does not have can only restrict.
+        source = self._existing.get(key, recorded if obj is None and key[0] == "FreezeWindow" else None)
+        if later is None or source is None or not _same_spec(source, later):
+            self._problems.append(
+                f"{object_name(key)} changed after the backup ({describe(version)}): apply that version, whose spec is "
+                "in this record of the archive"
+            )
+            return
+        is_same_object = obj is not None and obj.metadata.uid == version.subject.uid
+        original = obj if obj is not None and is_same_object else later
+        manifest = self._with_origin(source, original.metadata)
+        manifest["status"] = deepcopy(self._manifests[key].get("status", {})) if is_same_object else {}
+        manifest["metadata"]["generation"] = later.metadata.generation
+        # Whoever wrote any version cannot approve it.
+        known = (later.metadata, original.metadata, Meta.model_validate(source["metadata"]))
+        authors = {name for meta in known for name in (meta.creator, *meta.editors) if name}
+        stamps = {CREATOR_ANNOTATION: original.metadata.creator, EDITORS_ANNOTATION: "\n".join(sorted(authors))}
+        annotations = manifest["metadata"].get("annotations", {}) | stamps
+        manifest["metadata"]["annotations"] = {name: value for name, value in annotations.items() if value}
+        self._add_rule(key, original, manifest)
+
+    def _add_rule(self, key: ObjectKey, obj: Living, manifest: dict[str, Any]) -> None:
+        status = manifest["status"]
+        if objection := self._trail.objection(obj):
+            # New entries must not take the place of recorded ones. In a new generation, none of the old ones counts.
+            for spec in self._trail.later_by_uid.get(obj.metadata.uid, ()):
+                if spec.action in _WORDS and spec.facts.get("index") == len(status.get("approvals", ())):
+                    status.setdefault("approvals", []).append(_recorded_decision(spec))
+            last = max((row.get("generation", 0) for row in status.get("approvals", ())), default=0)
+            manifest["metadata"]["generation"] = max(manifest["metadata"]["generation"], last + 1)
+            self._note(key, f"has to be approved again, if it needs approvals: {objection}")
+        if isinstance(obj, Environment):
+            self._forget_targets(key, obj, status)
+        self._plan.objects.append(manifest)
+
+    def _forget_targets(self, key: ObjectKey, environment: Environment, status: dict[str, Any]) -> None:
+        _, stack, name = key
+        gone = {
+            row.application for row in environment.status.targets if (stack, name, row.application) in self._untracked
+        }
+        for row in environment.status.targets:
+            if (stack, name, row.application) in self._lost:
+                for revision in row.revisions:
+                    self._lose(stack, row.namespace, revision.helm_release)
+        for application in sorted(gone):
+            is_lost = (stack, name, application) in self._lost
+            cause = "its Helm releases were lost with the hub" if is_lost else "it was deployed after the backup"
+            self._note(key, f"has no record of {application} until its next promotion there: {cause}")
+        for rows in ("targets", "drift", "configuration"):
+            if gone and isinstance(status.get(rows), list):
+                status[rows] = [row for row in status[rows] if row.get("application") not in gone]
+
+    def _unreadable(self, key: ObjectKey) -> None:
+        if key[0] in _RESTRICTING and key not in self._existing:
+            self._problems.append(f"{object_name(key)} in the backup cannot be read: create it as it should be")
+        self._note(key, "is not restored, because it cannot be read")
+
+    def _leave_out(self, key: ObjectKey, reason: str) -> None:
+        self._note(key, f"is not restored: {reason}")
+        existing = self._existing.get(key)
+        found = parse(existing) if existing is not None else None
+        if found is not None and found.metadata.uid == self._objects[key].metadata.uid:
+            self._plan.removals.append(key)
+
+    def _note_later_objects(self) -> None:
+        later = {
+            ("Release", spec.stack, spec.facts["release"])
+            if spec.subject.kind == "Promotion"
+            else ("ChangeRequest", spec.subject.namespace, spec.subject.name)
+            for spec in self._trail.later
+            if spec.subject.kind == "ChangeRequest" or (spec.subject.kind == "Promotion" and "release" in spec.facts)
+        }
+        for key in sorted(later - self._manifests.keys()):
+            self._note(key, "is not restored, because it was created after the backup")
+
+    def _is_restored(self, key: ObjectKey) -> bool:
+        return bool(self._existing[key].get("restored", {}).get("backup") == self._backup.name)
+
+    def _with_origin(self, manifest: Manifest, original: Meta) -> dict[str, Any]:
+        """A copy of the manifest that can be created, with the identity of ``original``."""
+        created_at = original.creation_timestamp or self._backup.at
+        origin = Origin(backup=self._backup.name, uid=original.uid, created_at=created_at).dump()
+        metadata = {name: manifest["metadata"][name] for name in _KEPT_METADATA if name in manifest["metadata"]}
+        return deepcopy(
+            {
+                "apiVersion": API_VERSION,
+                "kind": manifest["kind"],
+                "metadata": metadata | {"generation": original.generation},
+                "spec": manifest["spec"],
+                "status": manifest.get("status", {}),
+                "restored": manifest.get("restored", {}) | origin,
+            }
+        )
+
+    def _note(self, key: ObjectKey, text: str) -> None:
+        self._plan.notes.append(Note(key[1], f"{object_name(key)} {text}"))
+
+
+def _place(promotion: Promotion) -> tuple[str, str, str]:
+    return promotion.metadata.namespace, promotion.spec.release_ref.name, promotion.spec.environment_ref.name
+
+
+def _target(promotion: Promotion) -> Target:
+    return promotion.metadata.namespace, promotion.spec.environment_ref.name, promoted_application(promotion)
+
+
+def _deployed_later(trail: Trail) -> Iterator[Target]:
+    """The targets in which Helm ran after the backup."""
+    for spec in trail.later:
+        if spec.action is AuditAction.DRIFT_CORRECTED:
+            yield spec.stack, spec.subject.name, spec.facts.get("application", "")
+        elif spec.subject.kind == "Promotion":
+            applied = spec if spec.action is AuditAction.APPLIED else trail.applied(spec.subject.uid)
+            if applied is not None and (applied is spec or spec.by is None):
+                yield spec.stack, applied.facts.get("environment", ""), applied.facts.get("application", "")
+
+
+def _same_spec(manifest: Manifest, obj: Living) -> bool:
+    other = parse({**manifest, "status": {}})
+    return other is not None and canonical_digest(rule_spec(other)) == canonical_digest(rule_spec(obj))
+
+
+def _recorded_rule(version: AuditRecordSpec) -> Manifest:
+    subject, facts = version.subject, version.facts
+    stamps: Mapping[str, str] = {
+        CREATOR_ANNOTATION: facts.get("creator", ""),
+        EDITORS_ANNOTATION: "\n".join(facts.get("editors", ())),
+    }
+    metadata = {
+        "name": subject.name,
+        "namespace": subject.namespace,
+        "uid": subject.uid,
+        "generation": facts.get("generation", 1),
+        "creationTimestamp": version.at,
+        "annotations": {name: value for name, value in stamps.items() if value},
+    }
+    return {"apiVersion": API_VERSION, "kind": subject.kind, "metadata": metadata, "spec": facts.get("spec", {})}
+
+
+def _recorded_decision(spec: AuditRecordSpec) -> dict[str, Any]:
+    facts = {name: spec.facts.get(name) for name in ("role", "comment", "generation", "planDigest")}
+    return Decision.model_validate(
+        facts | {"decision": _WORDS[spec.action], "by": spec.by, "groups": spec.groups}
+    ).dump()
+
+
+def _timestamp(at: datetime) -> str:
+    return f"{at:%Y-%m-%dT%H:%M:%SZ}"

@@ -1,0 +1,128 @@
+"""Proves the objects of a backup against the audit trail.
+
+Records up to the ends that the backup names are covered by its signature: only they can prove a decision. Later records
+are not signed, so they can only take something away.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.kinds import AnyObject, Living
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Passage
+from lockflight.policy.audit.chain import AuditEntry, identity, verify_records
+from lockflight.policy.backup.format import Backup, BackupError
+from lockflight.policy.records import change_entries, promotion_entries, rule_entries
+
+_DECISIVE_FACTS: Final = ("role", "generation", "planDigest", "onBehalfOf", "result", "outcome")
+"""What a person's entry and its record must agree on, besides the author."""
+
+_NO_NEWS: Final = (AuditAction.OVERRIDDEN, AuditAction.DRIFT_CORRECTED, AuditAction.COMPARED, AuditAction.RESTORED)
+"""Actions that change nothing about the object that they name."""
+
+
+@dataclass(slots=True)
+class Trail:
+    """The archived records, divided at the time of a backup."""
+
+    signed: dict[bytes, AuditRecordSpec] = field(default_factory=dict)
+    """By identity."""
+    passed: set[tuple[str, object, object]] = field(default_factory=set)
+    """Stack, environment, and release digest of the promotions that succeeded."""
+    later: list[AuditRecordSpec] = field(default_factory=list)
+    later_by_uid: defaultdict[str, list[AuditRecordSpec]] = field(default_factory=lambda: defaultdict(list))
+    """Later records about an object, and about deployments that used it."""
+
+    def objection(self, obj: Living) -> str | None:
+        """Why the decisions in an object cannot be taken as they are; None if they can."""
+        if later := self.later_by_uid.get(obj.metadata.uid):
+            return f"it changed after the backup ({describe(later[0])})"
+        for entry in _decisions(obj):
+            record = self.signed.get(entry.id)
+            if record is None or not _agree(entry, record):
+                problem = "has no audit record" if record is None else f"differs from {describe(record)}"
+                return f"{entry.action} {entry.key}".strip() + f" {problem}"
+        if isinstance(obj, Promotion) and obj.status.deployed_at and self.applied(obj.metadata.uid) is None:
+            return "its deployment has no audit record"
+        return None
+
+    def proves(self, passage: Passage) -> bool:
+        """Whether this release was deployed to this environment, and passed it if the passage says so."""
+        applied = self.applied(passage.promotion_uid)
+        facts = applied.facts if applied else {}
+        if (facts.get("environment"), facts.get("releaseDigest")) != (passage.name, passage.digest):
+            return False
+        return not passage.signed or (
+            applied is not None and (applied.stack, passage.name, passage.digest) in self.passed
+        )
+
+    def applied(self, uid: str) -> AuditRecordSpec | None:
+        """The signed record of a promotion's first Helm action."""
+        return self.signed.get(identity(uid, AuditAction.APPLIED, ""))
+
+
+def divide(backup: Backup, archived: Mapping[str, Sequence[AuditRecord]]) -> Trail:
+    """Verify that the archive has the chains that the backup names, and divide them. Raises BackupError."""
+    trail = Trail()
+    for stack, chain in sorted(backup.chains.items()):
+        findings = verify_records(stack, archived.get(stack, ()), holds=[chain.head])
+        if findings:
+            msg = (
+                f"the archive does not have the audit trail that backup {backup.name} belongs to: {findings[0].flaw}: "
+                f"{findings[0].record}: {findings[0].message}. Give the operator the complete archive of the lost hub"
+            )
+            raise BackupError(msg)
+    for stack, records in sorted(archived.items()):
+        signed_up_to = backup.chains[stack].head.sequence if stack in backup.chains else 0
+        for spec in (record.spec for record in records):
+            if spec.sequence > signed_up_to:
+                trail.later.append(spec)
+                for uid in _concerned(spec):
+                    trail.later_by_uid[uid].append(spec)
+                continue
+            trail.signed[identity(spec.subject.uid, spec.action, spec.key)] = spec
+            if spec.action is AuditAction.FINISHED and spec.facts.get("phase") == "Succeeded":
+                trail.passed.add((stack, spec.facts.get("environment"), spec.facts.get("releaseDigest")))
+    return trail
+
+
+def revived(objects: Iterable[AnyObject], later: Iterable[AuditRecordSpec]) -> str | None:
+    """The first of the objects whose decisions were used or taken back by a later record, as a message."""
+    ending = (AuditAction.WITHDRAWN, AuditAction.REFUSED, AuditAction.APPLIED)
+    by_uid = {uid: spec for spec in later if spec.action in ending for uid in _concerned(spec)}
+    for obj in objects:
+        if (spec := by_uid.get(obj.metadata.uid)) is not None:
+            return f"{obj.kind} {obj.metadata.namespace}/{obj.metadata.name} is older than record {describe(spec)}"
+    return None
+
+
+def describe(spec: AuditRecordSpec) -> str:
+    """A record in a message."""
+    return f"{record_name(spec.stack, spec.sequence)}: {spec.action}{f' by {spec.by}' if spec.by else ''}"
+
+
+def _concerned(spec: AuditRecordSpec) -> Iterator[str]:
+    """The UIDs of the objects that are no longer as they were before this record."""
+    if spec.action not in _NO_NEWS:
+        yield spec.subject.uid
+    if spec.action is AuditAction.APPLIED and (change := spec.facts.get("change")):
+        yield change["uid"]
+        if change.get("type") == "Standard":
+            # Its uses are limited.
+            yield from (rule["uid"] for rule in spec.facts.get("rules", ()) if rule["kind"] == "StandardChange")
+
+
+def _decisions(obj: Living) -> Iterable[AuditEntry]:
+    if isinstance(obj, Promotion):
+        return promotion_entries(obj)
+    return change_entries(obj) if isinstance(obj, ChangeRequest) else rule_entries(obj)
+
+
+def _agree(entry: AuditEntry, record: AuditRecordSpec) -> bool:
+    facts = _DECISIVE_FACTS if entry.by else ("phase",)
+    same_author = (entry.by, entry.groups) == (record.by, record.groups)
+    return same_author and all(entry.facts.get(name) == record.facts.get(name) for name in facts)

@@ -1,0 +1,210 @@
+"""Restores a backup: checks everything, writes the objects, and only then the audit trail.
+
+Until a stack has its records again, the operator refuses to add one, so nothing can be deployed there.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final, Self
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
+from lockflight.policy.audit.archive import ALL_STACKS, legal_hold_of
+from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.backup.format import SNAPSHOT_PREFIX, Backup, BackupError, Manifest
+from lockflight.policy.backup.orders import LATEST, SNAPSHOT, Order
+from lockflight.policy.backup.plan import (
+    ObjectKey,
+    RestorePlan,
+    object_key,
+    object_name,
+    plan_restore,
+)
+from lockflight.policy.backup.proof import divide
+from lockflight.ports.audit import Span
+from lockflight.ports.errors import RefusedError
+from lockflight.workflow.audit.trail import AuditTrail, record_manifest
+from lockflight.workflow.backup.store import BackupStore
+from lockflight.workflow.backup.survey import survey_targets
+from lockflight.workflow.runtime.deps import Deps
+
+_MAX_RECORDED_NOTES: Final = 1000
+
+
+class AlreadyRestoredError(Exception):
+    """The backup, whose name is the message, was completely restored into this cluster before."""
+
+
+@dataclass(frozen=True, slots=True)
+class Restore:
+    """A restore that was checked. Every method raises PortError, and ValueError with what is wrong."""
+
+    deps: Deps
+    store: BackupStore
+    order: Order
+    backup: Backup
+    plan: RestorePlan
+    existing: Mapping[ObjectKey, Manifest]
+    records: Sequence[AuditRecord]
+    """Those that the cluster lacks."""
+
+    @classmethod
+    async def prepare(cls, deps: Deps, store: BackupStore, order: Order, unfinished: str) -> Self:
+        """Check the backup against the archive and the cluster. ``unfinished`` is a partly restored backup."""
+        spans = await _trail(deps).spans()
+        backup = await _backup(store, order, unfinished, spans)
+        root = deps.options.root_namespace
+        if backup.root != root:
+            msg = f"backup {backup.name} is of an operator in namespace {backup.root}: install the operator there"
+            raise BackupError(msg)
+        if not unfinished and await _trail(deps).sealed(root, await _hub_uid(store), AuditAction.RESTORED, backup.name):
+            raise AlreadyRestoredError(backup.name)
+        if not unfinished and order.backup != SNAPSHOT and (stacks := sorted(spans.keys() & backup.chains.keys())):
+            msg = (
+                f"this cluster is not empty: it has audit records of {', '.join(stacks)}. If its etcd was restored "
+                "from a snapshot, run lockflight restore --snapshot"
+            )
+            raise BackupError(msg)
+        archived = await store.records()
+        trail = divide(backup, archived)
+        await _check_namespaces(store, backup)
+        await _check_legal_holds(deps, backup, archived)
+        existing = await store.objects()
+        plan = plan_restore(backup, trail, existing, await survey_targets(deps, backup))
+        missing = [
+            record
+            for stack, records in sorted(archived.items())
+            for record in records[_first_missing(stack, backup, spans) - 1 :]
+        ]
+        by_key = {object_key(manifest): manifest for manifest in existing}
+        restore = cls(deps, store, order, backup, plan, by_key, missing)
+        await restore._check_accepted()
+        if order.backup == SNAPSHOT and not unfinished and not order.dry_run:
+            await store.save(backup)
+        return restore
+
+    @property
+    def summary(self) -> str:
+        """How much is restored."""
+        return f"{len(self.plan.objects)} objects and {len(self.records)} audit records"
+
+    async def write(self) -> None:
+        """Write everything. Can be repeated after an interruption."""
+        for manifest in self.plan.objects:
+            await self._write_object(manifest)
+        for key in self.plan.removals:
+            await self.store.manifests.delete(self.existing[key])
+        for record in self.records:
+            await self.deps.hub.create(record_manifest(record.spec, self.backup.root))
+        trail, hub_uid = _trail(self.deps), await _hub_uid(self.store)
+        for stack in sorted({self.backup.root, *self.backup.chains, *(note.stack for note in self.plan.notes)}):
+            await trail.seal(stack, self._entry(stack, hub_uid))
+
+    async def _check_accepted(self) -> None:
+        """Raise BackupError if the API server would refuse an object."""
+        for manifest in self.plan.objects:
+            try:
+                await self.store.manifests.create(_without_managers(manifest), dry_run=True)
+            except RefusedError as error:
+                msg = f"{object_name(object_key(manifest))} cannot be restored: {error}"
+                raise BackupError(msg) from error
+
+    async def _write_object(self, wanted: Manifest) -> None:
+        manifests, current = self.store.manifests, self.existing.get(object_key(wanted))
+        generation = wanted["metadata"]["generation"]
+        if current is not None and _is_unchanged(current, wanted):
+            return
+        if current is not None and not _can_become(current, wanted):
+            # Its generation can only grow, and its creator cannot be changed.
+            await manifests.delete(current)
+            current = None
+        current = current or await manifests.create(_without_managers(wanted))
+        if current is None:
+            msg = f"{object_name(object_key(wanted))} was created meanwhile: pause what creates it, and restore again"
+            raise BackupError(msg)
+        # Approvals and audit records name generations. The API server also counts a change of this field.
+        for step in range(current["metadata"]["generation"] + 1, generation + 1):
+            await manifests.patch(wanted, {"restored": {"step": step}})
+        await manifests.patch(wanted, {"status": wanted["status"]}, status=True)
+        if managers := wanted["metadata"].get("managedFields"):
+            # Otherwise Helm and GitOps tools would conflict with the operator when they change the spec.
+            await manifests.patch(wanted, {"metadata": {"managedFields": managers}})
+
+    def _entry(self, stack: str, hub_uid: str) -> AuditEntry:
+        chain = self.backup.chains.get(stack)
+        facts: dict[str, Any] = {
+            "backup": self.backup.name,
+            "signedUpTo": chain.head.sequence if chain else 0,
+            "objects": sum(manifest["metadata"]["namespace"] == stack for manifest in self.plan.objects),
+            "notes": [note.text for note in self.plan.notes if note.stack == stack][:_MAX_RECORDED_NOTES],
+            "lost": self.plan.lost.get(stack, []),
+        }
+        subject = AuditSubject(kind="Namespace", namespace="", name=stack, uid=hub_uid)
+        return AuditEntry(AuditAction.RESTORED, subject, key=self.backup.name, by=self.order.user, facts=facts)
+
+
+def _trail(deps: Deps) -> AuditTrail:
+    """The audit trail as it is in the cluster now."""
+    return AuditTrail(deps.hub, deps.clock, deps.options.root_namespace, persons=deps.options.persons)
+
+
+async def _hub_uid(store: BackupStore) -> str:
+    """What distinguishes this cluster from others into which the same backup was restored."""
+    metadata = await store.manifests.namespace(store.deps.options.root_namespace)
+    return str((metadata or {})["uid"])
+
+
+async def _backup(store: BackupStore, order: Order, unfinished: str, spans: Mapping[str, Span]) -> Backup:
+    if order.backup == SNAPSHOT and not spans:
+        msg = "this cluster has no audit records, so it is not a snapshot of the hub: leave out --snapshot"
+        raise BackupError(msg)
+    if not unfinished:
+        return await (store.collect(spans, snapshot=True) if order.backup == SNAPSHOT else store.load(order.backup))
+    if order.backup not in (unfinished, SNAPSHOT if unfinished.startswith(SNAPSHOT_PREFIX) else LATEST):
+        msg = f"backup {unfinished} is partly restored: finish that with lockflight restore {unfinished}"
+        raise BackupError(msg)
+    return await store.load(unfinished)
+
+
+def _first_missing(stack: str, backup: Backup, spans: Mapping[str, Span]) -> int:
+    if stack in spans:
+        return spans[stack].head.sequence + 1
+    return backup.chains[stack].first if stack in backup.chains else 1
+
+
+async def _check_namespaces(store: BackupStore, backup: Backup) -> None:
+    names = sorted({manifest["metadata"]["namespace"] for manifest in backup.objects})
+    if missing := [name for name in names if await store.manifests.namespace(name) is None]:
+        msg = f"these stacks are missing: {', '.join(missing)}. Install the chart lockflight-stack for each, as it was"
+        raise BackupError(msg)
+
+
+async def _check_legal_holds(deps: Deps, backup: Backup, archived: Mapping[str, Sequence[AuditRecord]]) -> None:
+    """Holds are annotations that only their holders can set. Without them, they would be recorded as lifted."""
+    placed = (await deps.hub.orders(backup.root)).holds
+    for stack, records in sorted(archived.items()):
+        holds = [hold for record in records if (hold := legal_hold_of(record.spec)) is not None]
+        if holds and holds[-1].text and (ALL_STACKS if stack == backup.root else stack) not in placed:
+            which = "--all" if stack == backup.root else stack
+            command = f"lockflight audit hold {which} --reason WHY"
+            msg = f"a legal hold was lost ({holds[-1].text}): place it again with {command}"
+            raise BackupError(msg)
+
+
+def _is_unchanged(current: Manifest, wanted: Manifest) -> bool:
+    """Whether an object of a snapshot can stay as it is."""
+    return (
+        (current["metadata"]["uid"], current["metadata"]["generation"], current["spec"], current.get("status", {}))
+        == (wanted["restored"]["uid"], wanted["metadata"]["generation"], wanted["spec"], wanted["status"])
+    ) and "untrackedSince" not in wanted["restored"]
+
+
+def _can_become(current: Manifest, wanted: Manifest) -> bool:
+    """Whether an earlier attempt created the object."""
+    is_same_origin = current.get("restored", {}) | {"step": 1} == wanted["restored"]
+    is_behind = current["metadata"]["generation"] <= wanted["metadata"]["generation"]
+    return bool(is_same_origin and is_behind and current["spec"] == wanted["spec"])
+
+
+def _without_managers(manifest: Manifest) -> Manifest:
+    metadata = {key: value for key, value in manifest["metadata"].items() if key not in ("managedFields", "generation")}
+    return {**manifest, "metadata": metadata}

@@ -1,0 +1,96 @@
+"""Makes backups, and keeps them in the archive."""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Final
+
+from lockflight.api.auditrecord import AuditRecord, record_name
+from lockflight.api.kinds import LIVING
+from lockflight.policy.audit.archive import read_record, record_path, stack_folder
+from lockflight.policy.backup.format import (
+    FOLDER,
+    Backup,
+    BackupError,
+    ChainRange,
+    Manifest,
+    backup_name,
+    backup_path,
+    latest_backup,
+    pack,
+    unpack,
+)
+from lockflight.policy.backup.orders import LATEST
+from lockflight.ports.audit import Archive, Span
+from lockflight.ports.backup import Manifests, SigningKey
+from lockflight.workflow.runtime.deps import Deps
+
+_LOCKED_FOR: Final = timedelta(days=35)
+"""How long a bucket with object lock keeps a backup."""
+_PARALLEL_READS: Final = 16
+
+
+@dataclass(frozen=True, slots=True)
+class BackupStore:
+    """Every method raises PortError, and BackupError or another ValueError with what is wrong."""
+
+    deps: Deps
+    manifests: Manifests
+    archive: Archive
+    key: SigningKey
+
+    async def objects(self) -> Sequence[Manifest]:
+        """All objects in the cluster, except audit records."""
+        return [manifest for kind in LIVING for manifest in await self.manifests.list(kind.name)]
+
+    async def collect(self, spans: Mapping[str, Span], *, snapshot: bool = False) -> Backup:
+        """A backup of the objects as they are now, which is after ``spans`` were read."""
+        now = self.deps.clock.now()
+        chains = {stack: ChainRange(span.first, span.head) for stack, span in spans.items()}
+        name = backup_name(now, snapshot=snapshot)
+        return Backup(name, now, self.deps.options.root_namespace, chains, await self.objects())
+
+    async def check_archived(self, backup: Backup) -> None:
+        """Raise BackupError if the archive lacks records without which the backup cannot be restored."""
+        for stack, chain in backup.chains.items():
+            if await self.archive.get(record_path(stack, chain.head.sequence)) is None:
+                name = record_name(stack, chain.head.sequence)
+                msg = f"audit record {name} is not archived yet: see the operator's log, and try again"
+                raise BackupError(msg)
+
+    async def save(self, backup: Backup) -> None:
+        """Sign the backup, and put it into the archive."""
+        packed = await asyncio.to_thread(pack, backup, self.key.sign)
+        await self.archive.put(backup_path(backup.name), packed, backup.at + _LOCKED_FOR)
+
+    async def load(self, name: str) -> Backup:
+        """The backup with this name, or the latest one, if the operator's key signed it."""
+        latest = latest_backup(await self.archive.names(FOLDER))
+        name = (latest or name) if name == LATEST else name
+        packed = await self.archive.get(backup_path(name))
+        if packed is None:
+            advice = f"the latest one is {latest}" if latest else "give the operator the archive of the lost hub"
+            msg = f"the archive has no backup {backup_path(name)}: {advice}"
+            raise BackupError(msg)
+        return await asyncio.to_thread(unpack, name, packed, self.key.is_signed)
+
+    async def records(self) -> Mapping[str, Sequence[AuditRecord]]:
+        """All records by stack: those in the archive, followed by later ones in the cluster."""
+        slots = asyncio.Semaphore(_PARALLEL_READS)
+
+        async def read(path: str) -> AuditRecord:
+            async with slots:
+                return read_record(path, await self.archive.get(path) or b"")
+
+        stacks = {path.split("/")[1] for path in await self.archive.names("records/") if path.count("/") == 2}
+        chains = {
+            stack: await asyncio.gather(*map(read, await self.archive.names(stack_folder(stack)))) for stack in stacks
+        }
+        # A snapshot of etcd can have records that were not archived yet.
+        listed = await self.deps.hub.list("AuditRecord", self.deps.options.root_namespace)
+        for record in sorted((r for r in listed if isinstance(r, AuditRecord)), key=lambda r: r.spec.sequence):
+            chain = chains.setdefault(record.spec.stack, [])
+            if record.spec.sequence > len(chain):
+                chain.append(record)
+        return chains
