@@ -123,6 +123,8 @@ def test_objects_that_cannot_be_read_are_reported_as_not_compared(api: FakeApi) 
     assert result.exit_code == 1
     assert "NotCompared: Helm's storage in payments-production was not compared yet" in result.stdout
     assert run(api, "audit", "verify", "--chain-only").exit_code == 0
+    population = run(api, "audit", "population", "--from", "2020-01-01", "--to", "2099-01-01").stdout
+    assert "without payments-production, which was not compared" in " ".join(population.split())
 
 
 def test_a_running_release_without_any_record_is_a_finding(api: FakeApi) -> None:

@@ -236,7 +236,9 @@ def _compared(checked: Checked) -> str:
     """The namespaces that were compared, and those that could not be."""
     by = f" by the operator on {checked.sealed.at:%Y-%m-%d %H:%M} UTC" if checked.sealed else ""
     gone = sorted(namespaces_in_use(checked.records) - checked.namespaces)
-    without = f", without {', '.join(gone)}, which no longer belongs to the stack" if gone else ""
+    is_pending = any(finding.flaw is Flaw.NOT_COMPARED for finding in checked.findings)
+    why = "was not compared" if is_pending else "no longer belongs to the stack"
+    without = f", without {', '.join(gone)}, which {why}" if gone else ""
     return f"{', '.join(sorted(checked.namespaces)) or 'no namespace'} of {checked.stack}{by}{without}"
 
 
