@@ -16,7 +16,8 @@ from typing import Any
 import pytest
 import yaml
 
-from lockflight.admission import authors, people
+from lockflight.admission import authors, people, persons
+from lockflight.api.identities import NO_IDENTITIES
 from lockflight.assets import asset
 from lockflight.devcluster.access import Person
 from lockflight.devcluster.external import ClusterLike
@@ -137,7 +138,7 @@ def strict_policies() -> str:
                 only = {"matchLabels": {"kubernetes.io/metadata.name": STACK}}
                 obj["spec"].setdefault("matchResources", {})["namespaceSelector"] = only
             made.append(obj)
-    return yaml.safe_dump_all(made)
+    return persons.resolve(yaml.safe_dump_all(made), NO_IDENTITIES)
 
 
 def _await_policies(cluster: ClusterLike) -> None:
