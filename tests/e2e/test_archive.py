@@ -33,7 +33,7 @@ def archive(operator: Operator, cluster: ClusterLike) -> Iterator[Path]:
     assert operator.stop() == 0
     operator.start()
     yield operator.folder / "volumes" / "archive"
-    install(cluster)
+    install(cluster, CHART_VALUES)
     assert operator.stop() == 0
     operator.start()
 
