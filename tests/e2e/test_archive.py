@@ -13,6 +13,7 @@ from lockflight.devcluster.external import ClusterLike
 from lockflight.devcluster.operator import install
 from tests.apiserver import RequestRefusedError
 from tests.e2e.conftest import Operator
+from tests.e2e.operators import CHART_VALUES
 from tests.e2e.stack import Stack, eventually
 
 pytestmark = pytest.mark.own_cluster
