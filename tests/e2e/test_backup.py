@@ -177,7 +177,7 @@ def test_a_snapshot_of_etcd_does_not_revive_an_approval(site: Site) -> None:
     site.set_restoring(restoring=False)
 
     promotion = stack.promote("bank-1.1.0", "production")
-    stack.wait_for_gate(promotion, "ChangeControl", "ChangeMissing")
+    stack.wait_for_gate(promotion, "ChangeControl", "NoMatchingChange")
     assert site.revisions() == 1
     stack.approve(stack.change("again", "bank-1.1.0", "production", rollbackPlan={"strategy": "HelmRollback"}), "bob")
     stack.wait_for_phase(promotion, "Succeeded")
