@@ -488,6 +488,7 @@ spec:
                         1) == (has(b.count) ? b.count : 1)))'
                     - fieldPath: .catalog
                       message: catalog is required
+                      reason: FieldValueRequired
                       rule: has(self.catalog) || has(self.catalogue)
                 type: object
               data:

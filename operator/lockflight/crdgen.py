@@ -216,12 +216,13 @@ def _add_former_spellings(schema: Json, kind: Kind) -> None:
         node["properties"][old] = copy.deepcopy(node["properties"][new]) | {"description": f"Deprecated: use {new}."}
         added = []
         if renamed.same:
-            added.append(Cel(f"!has(self.{old}) || !has(self.{new}) || {renamed.same}", renamed.conflict, old))
+            added.append(Cel(f"!has(self.{old}) || !has(self.{new}) || {renamed.same}", renamed.conflict, old).schema())
         if new in node.get("required", []):
             node["required"] = [name for name in node["required"] if name != new]
-            added.append(Cel(f"has(self.{new}) || has(self.{old})", f"{new} is required", new))
+            either = Cel(f"has(self.{new}) || has(self.{old})", f"{new} is required", new)
+            added.append({**either.schema(), "reason": "FieldValueRequired"})
         if added:
-            node["x-kubernetes-validations"] = [*node.get("x-kubernetes-validations", []), *map(Cel.schema, added)]
+            node["x-kubernetes-validations"] = [*node.get("x-kubernetes-validations", []), *added]
 
 
 def _unseen(status: Json) -> None:

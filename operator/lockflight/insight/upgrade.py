@@ -130,7 +130,7 @@ def _not_checked(installation: Installation) -> Iterator[Finding]:
             fix = f"check one stack with -n, {fix}"
         message = f"you may not read these in {namespace or 'the whole cluster'}, so they were not checked"
         level = Level.INFO if _LATER_KINDS.issuperset(refused) else Level.ATTENTION
-        yield Finding(level, "NotChecked", namespace, ", ".join(refused), message, fix)
+        yield Finding(level, reasons.NOT_CHECKED, namespace, ", ".join(refused), message, fix)
 
 
 def _as_stored(installation: Installation) -> Iterator[Finding]:
@@ -142,7 +142,9 @@ def _as_stored(installation: Installation) -> Iterator[Finding]:
             if kind == "AuditRecord":
                 fix = f"do not upgrade before you know why: lockflight -n {meta['namespace']} audit verify"
             message = f"this version cannot read it: {obj}"
-            yield Finding(Level.ATTENTION, "Unreadable", meta["namespace"], f"{kind} {meta['name']}", message, fix)
+            yield Finding(
+                Level.ATTENTION, reasons.UNREADABLE, meta["namespace"], f"{kind} {meta['name']}", message, fix
+            )
         elif isinstance(obj, Environment) or _is_open_change(obj):
             # Nobody applies the others again, or can edit them.
             path, spec = f"{kind}.spec", manifest.get("spec")
@@ -150,7 +152,7 @@ def _as_stored(installation: Installation) -> Iterator[Finding]:
                 old = [each for _, each in legacy.below(path) if f'"{each.old}"' in json.dumps(spec)]
                 message = f"{', '.join(f'{each.old} is now {each.new}' for each in old)}; both keep working"
                 fix = "nothing; like any edit, a new spelling needs the object's approvals again"
-                yield _about(obj, Level.INFO, "OldSpelling", message, fix)
+                yield _about(obj, Level.INFO, reasons.OLD_SPELLING, message, fix)
 
 
 def _is_open_change(obj: AnyObject) -> bool:
@@ -195,7 +197,7 @@ def _deciders(obj: AnyObject, persons: Persons) -> Iterator[Finding]:
             continue
         if cause := persons.identify(name).cause:
             message = f"the decision as {role} will not count: {name} {cause.text}"
-            yield _about(obj, Level.ATTENTION, "DeciderNotAPerson", message, f"decide again: {cause.fix}")
+            yield _about(obj, Level.ATTENTION, reasons.DECIDER_NOT_A_PERSON, message, f"decide again: {cause.fix}")
 
 
 def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[Finding]:
@@ -217,7 +219,7 @@ def _standing_failures(objects: Sequence[AnyObject]) -> Iterator[Finding]:
                 )
                 attest = f"lockflight -n {meta.namespace} attest {meta.name} --type {kind} --result {last.result}"
                 fix = f"after the upgrade, as {by}: {attest} --reason WHY"
-                yield _about(release, Level.ATTENTION, "FailureStands", message, fix)
+                yield _about(release, Level.ATTENTION, reasons.FAILURE_STANDS, message, fix)
 
 
 def _statements(
@@ -245,7 +247,7 @@ def _statements(
     for statement in missing_statements(change, persons, production=production):
         if is_new.get(statement.field) and statement.field not in known:
             message = f"it cannot be approved without {statement.field}"
-            yield _about(change, Level.ATTENTION, "StatementMissing", message, statement.message)
+            yield _about(change, Level.ATTENTION, reasons.STATEMENT_MISSING, message, statement.message)
 
 
 def _running(promotion: Promotion) -> Iterator[Finding]:
@@ -257,7 +259,7 @@ def _running(promotion: Promotion) -> Iterator[Finding]:
     outcome = "it may fail if it is interrupted" if is_unrecorded else "the new operator will continue it"
     fix = f"to avoid the interruption, wait until it ends: kubectl -n {meta.namespace} get promotions.lockflight.dev -w"
     level = Level.ATTENTION if is_unrecorded else Level.INFO
-    yield _about(promotion, level, "DeploymentRunning", f"it is {status.phase}; {outcome}", fix)
+    yield _about(promotion, level, reasons.DEPLOYMENT_RUNNING, f"it is {status.phase}; {outcome}", fix)
 
 
 def _values_files(installation: Installation) -> Iterator[Finding]:
@@ -277,7 +279,9 @@ def _values_files(installation: Installation) -> Iterator[Finding]:
                 f"begin the block with |- to keep the value, or add the line break: kubectl -n {namespace} edit "
                 f"configmap {name}"
             )
-            yield Finding(Level.ATTENTION, "ValuesReadDifferently", namespace, f"ConfigMap {name}", message, fix)
+            yield Finding(
+                Level.ATTENTION, reasons.VALUES_READ_DIFFERENTLY, namespace, f"ConfigMap {name}", message, fix
+            )
 
 
 def _older_stack_chart(stack: str, objects: Iterable[AnyObject], root: str, version: str) -> Iterator[Finding]:
@@ -287,7 +291,9 @@ def _older_stack_chart(stack: str, objects: Iterable[AnyObject], root: str, vers
             release = obj.metadata.annotations.get("meta.helm.sh/release-name", stack)
             namespace = obj.metadata.annotations.get("meta.helm.sh/release-namespace", root)
             fix = f"afterwards: helm upgrade {release} charts/lockflight-stack -n {namespace} --reset-then-reuse-values"
-            yield Finding(Level.INFO, "OlderChart", stack, "chart lockflight-stack", f"it has version {installed}", fix)
+            yield Finding(
+                Level.INFO, reasons.OLDER_CHART, stack, "chart lockflight-stack", f"it has version {installed}", fix
+            )
 
 
 def _older_chart(labels: Mapping[str, str], chart: str, version: str) -> str | None:
@@ -311,18 +317,18 @@ def _operator(installation: Installation, version: str) -> Iterator[Finding]:
             fix = (
                 "right before the upgrade, on every control-plane node: lockflight guard policies FOLDER --values FILE"
             )
-            yield Finding(Level.ATTENTION, "PoliciesFromFiles", "", "admission policies", message, fix)
+            yield Finding(Level.ATTENTION, reasons.POLICIES_FROM_FILES, "", "admission policies", message, fix)
     if deployment is None:
         return
     for container in deployment["spec"]["template"]["spec"]["containers"][:1]:
         if digest := container.get("image", "").partition("@")[2]:
             message = f"image.digest is {digest}, and reusing the chart's values would keep that image"
             fix = "upgrade with --set image.digest=DIGEST"
-            yield Finding(Level.INFO, "ImageKept", root, "Deployment lockflight", message, fix)
+            yield Finding(Level.INFO, reasons.IMAGE_KEPT, root, "Deployment lockflight", message, fix)
     # The hub does not know the chart in another cluster, which is not newer than its own.
     if installed := _older_chart(deployment["metadata"].get("labels") or {}, "lockflight", version):
         for cluster in installation.objects:
             if isinstance(cluster, Cluster):
                 message = f"its charts were installed for version {installed} or earlier"
                 fix = "afterwards, upgrade the charts lockflight-target and lockflight-stack in that cluster"
-                yield _about(cluster, Level.INFO, "OlderChart", message, fix)
+                yield _about(cluster, Level.INFO, reasons.OLDER_CHART, message, fix)

@@ -520,6 +520,7 @@ spec:
                         ? b.count : 1)))'
                     - fieldPath: .catalog
                       message: catalog is required
+                      reason: FieldValueRequired
                       rule: has(self.catalog) || has(self.catalogue)
                 type: object
               data:
