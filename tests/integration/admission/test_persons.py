@@ -35,7 +35,8 @@ def _refusal(act: Callable[[], object]) -> str:
 @pytest.mark.parametrize("name", [name for name in ALL if name == name.strip() and name.isascii()])
 def test_exactly_the_persons_can_approve(world: World, name: str) -> None:
     refusal = _refusal(lambda: decide_as(world, name, world.planned(), entry()))
-    if name.startswith("system:serviceaccount:"):
+    if name.startswith(("system:serviceaccount:", "lockflight:")):
+        # Other policies refuse these, too, and the API server reports any one of them.
         assert refusal
     else:
         expected = BUILT_IN.identify(name).refusal
