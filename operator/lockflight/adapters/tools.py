@@ -42,8 +42,14 @@ class AnyTools:
         """By cluster: when its Argo CD was last seen to be recent enough."""
 
     async def observe(self, site: Site) -> ToolObjects | PlanProblem:
-        """One request for each kind. Raises PortError."""
+        """Usually one request for each kind. Raises PortError."""
         client, (kinds, find) = self._helm(site.namespace).client, _TOOLS[site.tool.type]
+        if site.name:
+            # A list waits for the API server's cache, which takes up to 100 ms after any write to etcd.
+            named = await asyncio.gather(*(_read_named(client, site, kind) for kind in kinds))
+            found = find(site, dict(zip(kinds, named, strict=True)))
+            if not isinstance(found, PlanProblem):
+                return found
         listed = {}
         for kind in kinds:
             objects = await self._list(client, site, kind)
@@ -145,6 +151,15 @@ class AnyTools:
             return False
         self._recent_argocd[cluster] = now
         return True
+
+
+async def _read_named(client: KubeClient, site: Site, kind: ToolKind) -> Sequence[Manifest]:
+    """The object with the site's name, if a search would find it, too."""
+    try:
+        obj = await client.get(_path(site, kind, site.name), impersonate=pin_user(site.namespace))
+    except (RefusedError, NotServedError, GoneError):
+        return ()
+    return (obj,) if at(obj, "metadata", "labels", TARGET_LABEL) == namespace_in(site.namespace) else ()
 
 
 async def _serves(client: KubeClient, api_version: str, kind: ToolKind) -> bool:

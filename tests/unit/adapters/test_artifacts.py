@@ -1,7 +1,8 @@
-"""Pushing artifacts to a registry that asks for tokens, and telling a missing tool from an old one."""
+"""Pushing artifacts to a registry that asks for tokens, and finding the objects of a tool."""
 
 import base64
 import json
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -13,8 +14,9 @@ from lockflight.adapters.artifacts import push_artifact
 from lockflight.adapters.logins import Logins
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.adapters.tools import AnyTools
+from lockflight.api.deployer import CONSENT_ANNOTATION, TARGET_LABEL
 from lockflight.policy.tools.artifact import blob_digest, build_artifact
-from lockflight.ports.errors import RefusedError
+from lockflight.ports.errors import GoneError, RefusedError
 from tests.fakes import FakeClock
 from tests.unit.policy.test_tools import ARGO_CD, FLUX, obj
 
@@ -103,3 +105,24 @@ async def test_a_tool_that_cannot_be_used(site, answers, error, reason):
 
     tools = AnyTools(SimpleNamespace(client=SimpleNamespace(get=get)), None, None, FakeClock())
     assert (await tools.observe(site)).reason == reason
+
+
+@pytest.mark.parametrize(
+    ("target", "consent", "searches"),
+    [("shop", ARGO_CD.consent, False), ("other", ARGO_CD.consent, True), ("shop", "other", True), (None, None, True)],
+)
+async def test_an_object_whose_name_is_known_is_only_searched_for_if_it_no_longer_fits(target, consent, searches):
+    def named(name, target, consent):
+        return {
+            "metadata": {"name": name, "labels": {TARGET_LABEL: target}, "annotations": {CONSENT_ANNOTATION: consent}}
+        }
+
+    async def get(path, *_, **__):
+        if path.endswith("/applications"):
+            return {"items": [named("new", "shop", ARGO_CD.consent)]}
+        if path.endswith("/applications/known") and target:
+            return named("known", target, consent)
+        raise GoneError(path)
+
+    tools = AnyTools(SimpleNamespace(client=SimpleNamespace(get=get)), None, None, FakeClock())
+    assert (await tools.observe(replace(ARGO_CD, name="known"))).name == ("new" if searches else "known")

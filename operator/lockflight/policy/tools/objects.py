@@ -33,6 +33,8 @@ class Site:
     """The address of the target namespace."""
     helm_release: str
     tool: Tool
+    name: str = ""
+    """What the tool's objects were called when they were last found; empty to search for them."""
 
     @property
     def consent(self) -> str:

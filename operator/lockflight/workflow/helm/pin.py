@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from secrets import token_hex
 from typing import Final
@@ -19,7 +19,9 @@ from lockflight.ports.errors import ConflictError, GoneError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.runtime.deps import Deps, ToolAction
 
-_FIRST_PAUSE: Final = timedelta(milliseconds=100)
+_FIRST_PAUSE: Final = timedelta(milliseconds=25)
+_PAUSE_GROWTH: Final = 1.1
+"""So the end of a step is noticed late by at most a tenth of its duration."""
 _MAX_PAUSE: Final = timedelta(seconds=3)
 _NOTHING_TO_UNPIN: Final = (
     reasons.TOOL_NOT_INSTALLED,
@@ -39,6 +41,8 @@ class Component:
     namespace: str
     helm_release: str
     revisions: tuple[Revision, ...]
+    tool_object: str = ""
+    """The name of the tool's objects in the promotion's status, if it has one yet."""
 
     @property
     def in_effect(self) -> tuple[Revision, ...]:
@@ -57,7 +61,7 @@ class Component:
 
     def site(self, tool: Tool) -> Site:
         """The component as ``tool`` deploys it."""
-        return Site(self.stack, self.environment, self.namespace, self.helm_release, tool)
+        return Site(self.stack, self.environment, self.namespace, self.helm_release, tool, self.tool_object)
 
 
 class ActionError(Exception):
@@ -101,7 +105,7 @@ class Action:
                 raise ActionError(msg)
             await self._deps.sleep_unless(self._state.canceled, pause)
             self.check_canceled()
-            pause = min(pause * 1.15, _MAX_PAUSE)
+            pause = min(pause * _PAUSE_GROWTH, _MAX_PAUSE)
         self._state.waits_for = ""
 
     async def pin(self, tool: Tool, name: str, request: Request) -> None:
@@ -116,7 +120,8 @@ class Action:
                 return following
             return Pending(problem.message)
 
-        await self._drive(tool, f"{tool.type.product} ({tool.namespace}/{name})", step)
+        site = replace(self._component.site(tool), name=name)
+        await self._drive(site, f"{tool.type.product} ({tool.namespace}/{name})", step)
 
     async def unpin_tools(self, keep: Tool | None = None) -> None:
         """Stop the tools that applied earlier revisions from applying them again.
@@ -132,7 +137,7 @@ class Action:
         for tool in self._component.tools:
             if keep is None or tool != keep.without_repository:
                 subject = f"{tool.type.product} still deploys it"
-                await self._drive(tool, subject, step)
+                await self._drive(self._component.site(tool), subject, step)
 
     async def take_fields(self, refs: Sequence[Ref], deployer: DeployerType) -> list[Manifest]:
         """Give ``deployer`` the fields that other deployers own in these objects. Returns those that exist."""
@@ -152,8 +157,8 @@ class Action:
         await self.until(f"handing the objects to {deployer.product}", attempt)
         return live
 
-    async def _drive(self, tool: Tool, subject: str, step: Callable[[ToolObjects | PlanProblem], Step]) -> None:
-        site, tools = self._component.site(tool), self._deps.tools
+    async def _drive(self, site: Site, subject: str, step: Callable[[ToolObjects | PlanProblem], Step]) -> None:
+        tools = self._deps.tools
 
         async def advance() -> Pending | Failed | None:
             for _ in range(_IMMEDIATE_ATTEMPTS):

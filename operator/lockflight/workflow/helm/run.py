@@ -126,7 +126,8 @@ class Run:
     def component(self, helm_release: str) -> Component:
         """A component in this target, for its deployer."""
         stack, environment = self.promotion.metadata.namespace, self.promotion.spec.environment_ref.name
-        return Component(stack, environment, self.namespace, helm_release, self.revisions)
+        names = (each.tool.name for each in self.status.components if each.helm_release == helm_release and each.tool)
+        return Component(stack, environment, self.namespace, helm_release, self.revisions, next(names, ""))
 
     def rollback_to(self, revision: Revision) -> Rollback:
         """The action that applies a revision again, if it is still what Lockflight stored."""
