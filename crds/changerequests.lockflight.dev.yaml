@@ -2032,11 +2032,21 @@ spec:
                       description: UID of the Promotion.
                       maxLength: 64
                       type: string
+                    rejected:
+                      description: True if the sign-off of the deployment was rejected.
+                      type: boolean
                     rollback:
                       description: True if the promotion is a rollback.
                       type: boolean
+                    rolledBackBy:
+                      description: The Promotion that was started under another change to return to an earlier release.
+                      maxLength: 253
+                      type: string
                     unhealthy:
                       description: True if the release failed its watch period.
+                      type: boolean
+                    unwatched:
+                      description: True if values were missing in the watch period.
                       type: boolean
                   required:
                   - environment

@@ -1835,6 +1835,9 @@ spec:
                     - Inconclusive
                     - Canceled
                     type: string
+                  unrecorded:
+                    description: True until the Release and the change have a bad result. It cannot be deleted until then.
+                    type: boolean
                   until:
                     description: End of the watch period.
                     format: date-time

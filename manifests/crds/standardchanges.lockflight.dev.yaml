@@ -433,7 +433,8 @@ spec:
                       format: int64
                       type: integer
                     outcome:
-                      description: 'Result of the promotion. Unknown: the promotion no longer exists.'
+                      description: 'Result of the promotion and its watch period. Unknown: one of them has no result,
+                        or the promotion was deleted before it had one.'
                       enum:
                       - Running
                       - Succeeded

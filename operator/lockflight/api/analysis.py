@@ -236,4 +236,7 @@ class WatchStatus(Schema):
     )
     rollback_to: ObjectName | None = Field(None, description="The Release that ran before.")
     rollback: ObjectName | None = Field(None, description="The Promotion that rolls back, once it is created.")
+    unrecorded: bool | None = Field(
+        None, description="True until the Release and the change have a bad result. It cannot be deleted until then."
+    )
     message: Annotated[str, Field(max_length=2048)] = Field("", description="The result so far, and what to do.")

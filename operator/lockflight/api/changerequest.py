@@ -483,6 +483,16 @@ class Use(Schema):
     )
     rollback: bool | None = Field(None, description="True if the promotion is a rollback.")
     unhealthy: bool | None = Field(None, description="True if the release failed its watch period.")
+    unwatched: bool | None = Field(None, description="True if values were missing in the watch period.")
+    rejected: bool | None = Field(None, description="True if the sign-off of the deployment was rejected.")
+    rolled_back_by: ObjectName | None = Field(
+        None, description="The Promotion that was started under another change to return to an earlier release."
+    )
+
+    @property
+    def failed_later(self) -> bool:
+        """Whether the release turned out to be bad after it was deployed."""
+        return bool(self.unhealthy or self.rejected or self.rolled_back_by)
 
 
 class Slot(Schema):

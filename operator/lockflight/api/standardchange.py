@@ -110,7 +110,9 @@ class StandardUse(Schema):
     generation: int = Field(description="Generation of this object that the change followed.")
     at: Time = Field(description="Start time.")
     outcome: Literal["Running", "Succeeded", "Failed", "Unknown"] = Field(
-        "Running", description="Result of the promotion. Unknown: the promotion no longer exists."
+        "Running",
+        description="Result of the promotion and its watch period. Unknown: one of them has no result, or the "
+        "promotion was deleted before it had one.",
     )
 
 

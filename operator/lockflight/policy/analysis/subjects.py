@@ -12,6 +12,32 @@ from lockflight.policy.analysis.queries import Placeholders
 
 def previous_promotion(promotion: Promotion, peers: Iterable[Promotion]) -> Promotion | None:
     """The last verified promotion to the same target before this one; None for a first deployment."""
+    last = _last_change(promotion, peers)
+    return last if last is not None and last.spec.action is not Action.REMOVE else None
+
+
+def previous_release(promotion: Promotion, peers: Iterable[Promotion], releases: Mapping[str, Release]) -> str | None:
+    """The name of the verified release that ran before, even if its promotion was deleted; None if there was none."""
+    own, last = promotion.status.execution, _last_change(promotion, peers)
+    name = last.spec.release_ref.name if last is not None and last.spec.action is not Action.REMOVE else None
+    if own is None or not any(each.previous_revision for each in promotion.status.components):
+        return name
+    since = (last.status.verified_at or last.status.finished_at) if last is not None else None
+    verified_since = [
+        (passage.verified_at, release.metadata.name)
+        for release in releases.values()
+        for passage in release.status.environments
+        if passage.name == promotion.spec.environment_ref.name
+        and passage.promotion_uid != promotion.metadata.uid
+        and passage.verified_at is not None
+        and passage.verified_at <= own.started_at
+        and (since is None or passage.verified_at > since)
+    ]
+    return max(verified_since)[1] if verified_since else name
+
+
+def _last_change(promotion: Promotion, peers: Iterable[Promotion]) -> Promotion | None:
+    """The last verified promotion or removal before this one."""
     own = promotion.status.execution
     earlier = [
         (status.execution.started_at, max((each.revision for each in status.components), default=0), peer)
@@ -21,8 +47,7 @@ def previous_promotion(promotion: Promotion, peers: Iterable[Promotion]) -> Prom
         and status.execution.started_at <= own.started_at
         and (status.verified_at is not None or peer.spec.action is Action.REMOVE)
     ]
-    last = max(earlier, key=lambda entry: entry[:2])[2] if earlier else None
-    return last if last is not None and last.spec.action is not Action.REMOVE else None
+    return max(earlier, key=lambda entry: entry[:2])[2] if earlier else None
 
 
 def subjects(
@@ -32,8 +57,7 @@ def subjects(
     plan, execution = promotion.status.plan, promotion.status.execution
     if plan is None or execution is None:
         return
-    previous = previous_promotion(promotion, peers)
-    before = releases.get(previous.spec.release_ref.name) if previous else None
+    before = releases.get(previous_release(promotion, peers, releases) or "")
     starts: dict[str, datetime | None] = {wave.cluster: wave.started_at for wave in promotion.status.waves}
     for cluster, started_at in (starts or {cluster_of(plan.namespace): None}).items():
         placeholders = Placeholders(

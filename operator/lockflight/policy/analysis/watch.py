@@ -81,16 +81,26 @@ def failed_watch(promotion: Promotion) -> WatchStatus | None:
     return watch if watch is not None and watch.state is AnalysisState.FAILED else None
 
 
+def is_inconclusive(watch: WatchStatus | None) -> bool:
+    """Whether a watch period has ended with missing values. So has one that was blind when a promotion ended it."""
+    if watch is None or watch.state is not AnalysisState.CANCELED:
+        return watch is not None and watch.state is AnalysisState.INCONCLUSIVE
+    return any(
+        each.state is AnalysisState.INCONCLUSIVE or (watch.blind_at and each.blind_since) for each in watch.analyses
+    )
+
+
 def is_watched(promotion: Promotion) -> bool:
     """Whether the operator still has work to do for its watch period."""
     return is_watching(promotion.status.watch)
 
 
 def is_watching(watch: WatchStatus | None) -> bool:
-    """Whether a watch period runs, or the rollback that follows from it still has to be created."""
+    """Whether a watch period runs, or its result still has to be recorded, or its rollback created."""
     if watch is None:
         return False
-    return watch.state is AnalysisState.RUNNING or (watch.remediation == "Rollback" and watch.rollback is None)
+    owes_rollback = watch.remediation == "Rollback" and watch.rollback is None
+    return watch.state is AnalysisState.RUNNING or owes_rollback or bool(watch.unrecorded)
 
 
 def without_measurements(status: PromotionStatus) -> PromotionStatus:

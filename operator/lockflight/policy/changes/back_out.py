@@ -1,18 +1,20 @@
 """Back-outs: rollbacks that the original change still covers, so that they need no change of their own."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
-from lockflight.api.promotion import Action, Promotion
-from lockflight.policy.analysis.watch import failed_watch
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.policy.analysis.watch import failed_watch, is_inconclusive
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.environments.revisions import newest_revision, revision_is_verified
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.plan import short_digest
+from lockflight.policy.terms.versions import version_order
 
 DEFAULT_BACK_OUT: Final = timedelta(hours=24)
 """How long a change covers its rollback if ``rollbackPlan.until`` is not set."""
@@ -42,18 +44,38 @@ def back_out_until(change: ChangeRequest, rollbacks: Collection[str] = ()) -> da
 
 
 def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:
-    """The uses, with rollbacks and failed watch periods marked, so that they are known after a promotion is deleted."""
+    """The uses, with rollbacks and what went wrong marked, so that both are known after a promotion is deleted."""
     if change.status.phase is not None and change.status.phase.ended:
         return change.status.used_by
     rollbacks = {p.metadata.uid for p in promotions if p.spec.action is Action.ROLLBACK}
     unhealthy = {p.metadata.uid for p in promotions if failed_watch(p) is not None}
+    unwatched = {p.metadata.uid for p in promotions if is_inconclusive(p.status.watch)}
+    rejected = {p.metadata.uid for p in promotions if p.status.phase is Phase.REJECTED and p.status.verified_at}
     return tuple(
         use.with_fields(
             rollback=use.promotion_uid in rollbacks or use.rollback,
             unhealthy=use.promotion_uid in unhealthy or use.unhealthy,
+            unwatched=use.promotion_uid in unwatched or use.unwatched,
+            rejected=use.promotion_uid in rejected or use.rejected,
         )
         for use in change.status.used_by
     )
+
+
+def first_rollback(
+    use: Use, release: Release, rollbacks: Iterable[Promotion], releases: Mapping[str, Release]
+) -> Promotion | None:
+    """The first of the ``rollbacks`` of a target that was started after ``use``, and goes back beyond its release."""
+    version = version_order(release.spec.version)
+    started = [
+        (execution.started_at, each)
+        for each in rollbacks
+        if (execution := each.status.execution) is not None
+        and execution.started_at > use.at
+        and (target := releases.get(each.spec.release_ref.name)) is not None
+        and version_order(target.spec.version) < version
+    ]
+    return min(started, key=lambda entry: entry[0])[1] if started else None
 
 
 def back_out(s: Snapshot, now: datetime) -> BackOut | None:

@@ -355,7 +355,7 @@ def _used(
         return ChangeState(
             ChangePhase.IMPLEMENT, reasons.IN_IMPLEMENTATION, message, min(times, default=None), approved=approved
         )
-    setbacks = _setbacks(uses)
+    setbacks = "; ".join((*_setbacks(uses), *_doubts(change, uses)))
     if is_over and not remaining and not setbacks and change.spec.type is ChangeType.STANDARD:
         # A successful standard change needs no review.
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, "the standard change succeeded", approved=True)
@@ -367,8 +367,8 @@ def _used(
     return _in_review(change, release, until if not is_over else None, outcome, now, persons)
 
 
-def _setbacks(uses: Sequence[Use]) -> str:
-    """Where the release failed its watch period or had to be rolled back; empty if nowhere."""
+def _setbacks(uses: Sequence[Use]) -> Iterator[str]:
+    """Where the release failed its watch period or had to be rolled back under this change."""
     deployed = dict.fromkeys(use.environment for use in uses if not use.rollback)
     unhealthy = {use.environment for use in uses if use.unhealthy}
     attempted = {use.environment for use in uses if use.rollback}
@@ -379,7 +379,22 @@ def _setbacks(uses: Sequence[Use]) -> str:
             return f"{'backed out' if name in backed_out else 'not backed out'} after a failed watch period in {name}"
         return f"backed out in {name}" if name in backed_out else f"the rollback did not succeed in {name}"
 
-    return "; ".join(describe(name) for name in deployed if name in unhealthy or name in attempted)
+    return (describe(name) for name in deployed if name in unhealthy or name in attempted)
+
+
+def _doubts(change: ChangeRequest, uses: Sequence[Use]) -> Iterator[str]:
+    """What else a reviewer has to know, and keeps a standard change from being closed as a success."""
+    for use in uses:
+        if use.rolled_back_by:
+            yield f"promotion {use.rolled_back_by} was started to roll it back in {use.environment}"
+        if use.rejected:
+            yield f"its sign-off in {use.environment} was rejected"
+        if use.unwatched:
+            yield f"the watch period in {use.environment} has no result"
+    if change.spec.type is ChangeType.STANDARD:
+        finished = {use.environment for use in uses if use.finished and not use.rollback}
+        attempted = dict.fromkeys(use.environment for use in uses if not use.finished and not use.rollback)
+        yield from (f"an attempt did not succeed in {name}" for name in attempted if name in finished)
 
 
 def _activity(

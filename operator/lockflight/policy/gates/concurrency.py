@@ -3,7 +3,7 @@
 from datetime import datetime
 
 from lockflight.api import reasons
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.hotfix import counts_as_hotfix
 from lockflight.policy.environments.queue import promotion_ahead
@@ -19,6 +19,13 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, 
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/concurrency.md."""
     s = inputs.snapshot
+    fix = _deployment_since_failed_watch(s)
+    if fix is not None:
+        return denied(
+            reasons.OVERTAKEN,
+            f"promotion {fix.metadata.name} has changed {inputs.effective.name} since the watch period failed, so "
+            "this rollback would undo that instead",
+        )
     busy = next(
         (
             p
@@ -81,6 +88,19 @@ def _later_deployment(s: Snapshot) -> Promotion | None:
         return None
     begun = [p for p in s.other_promotions if p.status.execution and p.status.execution.started_at > own.started_at]
     return max(begun, key=execution_order, default=None)
+
+
+def _deployment_since_failed_watch(s: Snapshot) -> Promotion | None:
+    """For an automatic rollback that still waits, return a promotion that has replaced the unhealthy release."""
+    if s.promotion.spec.action is not Action.ROLLBACK or s.promotion.status.execution is not None:
+        return None
+    name = s.promotion.metadata.name
+    unhealthy = next((p for p in s.other_promotions if p.status.watch and p.status.watch.rollback == name), None)
+    if unhealthy is None:
+        return None
+    since = execution_order(unhealthy)[0]
+    begun = (p for p in s.other_promotions if p.status.execution and p.status.execution.started_at > since)
+    return next((p for p in begun if p.status.phase is not Phase.ROLLED_BACK), None)
 
 
 def _foreign_lock(s: Snapshot) -> Revision | None:

@@ -1,27 +1,30 @@
 """Decides what follows from a failed watch period: a rollback by another promotion, or a decision by people."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from lockflight.api.analysis import WatchStatus
-from lockflight.api.changerequest import ChangePhase, Strategy
+from lockflight.api.changerequest import ChangePhase, ChangeRequest, Strategy
 from lockflight.api.common import parse_duration
-from lockflight.api.environment import OnFailure
-from lockflight.api.promotion import Promotion
-from lockflight.policy.analysis.subjects import previous_promotion
-from lockflight.policy.changes.back_out import back_out_until
+from lockflight.api.environment import Environment, OnFailure
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.policy.analysis.subjects import previous_release
+from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
+from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.verdicts import format_utc
+from lockflight.policy.upstream import updated_passages
 
 
 def with_remediation(watch: WatchStatus, s: Snapshot, later: Sequence[Promotion], now: datetime) -> WatchStatus:
     """The failed watch period with what is done about it. ``later`` are the promotions that have started since."""
-    previous = previous_promotion(s.promotion, s.other_promotions)
-    target = previous.spec.release_ref.name if previous else None
+    target = previous_release(s.promotion, s.other_promotions, s.releases_by_name)
     if later:
         outcome = f"promotion {later[0].metadata.name} has changed the environment since, so nothing is rolled back"
         return watch.with_fields(remediation="Hold", message=f"{watch.message}; {outcome}")
-    obstacle = _obstacle_in_release(s, target) or _obstacle_in_plan(s, now) or _too_late(watch, now)
+    obstacle = _obstacle_in_release(s, target) or _obstacle_in_plan(s, now) or too_late(watch, now)
     if obstacle is None:
         return watch.with_fields(
             remediation="Rollback", rollback_to=target, message=f"{watch.message}; a rollback to {target} follows"
@@ -42,9 +45,46 @@ def _obstacle_in_release(s: Snapshot, target: str | None) -> str | None:
         return "only its configuration has changed"
     if target not in s.releases_by_name:
         return f"release {target}, which ran before, was deleted"
+    if _was_unhealthy(s, s.releases_by_name[target]):
+        return f"release {target}, which ran before, failed its own watch period"
     if s.release.spec.irreversible() or s.promotion.status.steps:
         return "it has irreversible components or external steps"
     return None
+
+
+def _was_unhealthy(s: Snapshot, release: Release) -> bool:
+    """Whether the release failed a watch period here. Its status may not show the last one yet."""
+    deployments = [
+        peer
+        for peer in s.other_promotions
+        if peer.spec.release_ref.name == release.metadata.name
+        and peer.spec.action is Action.DEPLOY
+        and peer.status.verified_at is not None
+    ]
+    if deployments and failed_watch(max(deployments, key=execution_order)):
+        return True
+    return _has_failure(release.status.environments, s.promotion.spec.environment_ref.name)
+
+
+def _has_failure(passages: Iterable[Passage], environment: str) -> bool:
+    return any(each.name == environment and each.unhealthy for each in passages)
+
+
+def is_recorded(
+    promotion: Promotion,
+    release: Release | None,
+    environment: Environment | None,
+    change: ChangeRequest | None,
+    now: datetime,
+) -> bool:
+    """Whether the release and the change would know the result of its watch period without the promotion."""
+    if change is not None and uses_with_setbacks(change, [promotion]) != change.status.used_by:
+        return False
+    if release is None or environment is None:
+        return True
+    name, stored = environment.metadata.name, release.status.environments
+    updated = updated_passages(stored, release, [promotion], {name: environment}, now)
+    return _has_failure(stored, name) or not _has_failure(updated, name)
 
 
 def _obstacle_in_plan(s: Snapshot, now: datetime) -> str | None:
@@ -62,7 +102,7 @@ def _obstacle_in_plan(s: Snapshot, now: datetime) -> str | None:
     return None
 
 
-def _too_late(watch: WatchStatus, now: datetime) -> str | None:
-    """After a long downtime of the operator, nobody expects a rollback anymore."""
+def too_late(watch: WatchStatus, now: datetime) -> str | None:
+    """Why nobody expects a rollback anymore, as after a long downtime of the operator; None if it may follow."""
     grace = max(parse_duration(each.outage_timeout) for each in watch.analyses)
     return f"the watch period ended at {format_utc(watch.until)}" if now > watch.until + grace else None

@@ -24,7 +24,7 @@ from lockflight.policy.terms.plan import PlanProblem
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change.assess import Assessment
 from lockflight.workflow.change.assess import assess as assess_target
-from lockflight.workflow.change.gather import irreversible_in, scheduled_changes, with_plans
+from lockflight.workflow.change.gather import irreversible_in, scheduled_changes, with_later_rollbacks, with_plans
 from lockflight.workflow.change.reconcile import change_is_finished, write_change
 from lockflight.workflow.gather.rule_lookup import change_systems_of
 from lockflight.workflow.gather.rule_objects import ask_rights, critical_date_freezes
@@ -76,6 +76,7 @@ async def gather_bulk_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         effective,
         (*_wrong_namespace(change, root), *_missing_releases(targets)),
     )
+    planned = with_later_rollbacks(deps, planned, {each.target.name: each.release for each in targets})
     stacks = dict.fromkeys(row.target.stack for row in targets)
     conflicts = tuple(chain.from_iterable(_conflicts(deps, change, stack) for stack in stacks))[:64]
 

@@ -12,6 +12,7 @@ from lockflight.api.changerequest import (
     ChangePlan,
     ChangeRequest,
     FreezeInSchedule,
+    Use,
 )
 from lockflight.api.common import ChangeType
 from lockflight.api.delegation import Delegation
@@ -24,6 +25,7 @@ from lockflight.policy.approvals.decisions import change_approvals, pattern_appr
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
 from lockflight.policy.calendar.windows import Target
+from lockflight.policy.changes.back_out import first_rollback
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.change import observed_approvals
 from lockflight.policy.changes.override import change_is_exempt, freezes_to_override
@@ -70,6 +72,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         deps, change, release, assessed, effective, unreachable_environments(deps, change, release), being_removed
     )
     planned = _with_surroundings(deps, planned, release, effective, now)
+    planned = with_later_rollbacks(deps, planned, dict.fromkeys(change.spec.environments, release))
 
     delegations = tuple(d for namespace in dict.fromkeys((root, stack)) for d in deps.store.list(Delegation, namespace))
     with_used = {**effective, **_environments_of_uses(deps, change)}
@@ -130,6 +133,32 @@ async def with_plans(
         replaced_failures=_replaced_failures(deps, change),
     )
     return change.with_fields(status=status), problems
+
+
+def with_later_rollbacks(deps: Deps, change: ChangeRequest, releases: Mapping[str, Release | None]) -> ChangeRequest:
+    """The change with the rollbacks under other changes in its uses. ``releases`` are by the environment of a use."""
+    if change.spec.removes or not change.status.used_by:
+        return change
+    own = {use.promotion_uid for use in change.status.used_by}
+
+    def marked(use: Use) -> Use:
+        release, promotion = releases.get(use.environment), deps.store.promotion(use.promotion_uid)
+        # A rollback does not wait for a verification by metrics, and supersedes it.
+        was_left = use.finished or (promotion and promotion.status.phase in (Phase.SUCCEEDED, Phase.SUPERSEDED))
+        if release is None or use.rollback or use.rolled_back_by or not was_left:
+            return use
+        stack, application = release.metadata.namespace, release.spec.application
+        rollbacks = [
+            each
+            for each in deps.store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, application)
+            if each.spec.environment_ref.name == use.environment.rpartition("/")[2]
+        ]
+        # The version of a release never changes.
+        with deps.store.without_tracking():
+            first = first_rollback(use, release, rollbacks, deps.store.siblings(stack, application))
+        return use.with_fields(rolled_back_by=first.metadata.name) if first and first.metadata.uid not in own else use
+
+    return change.with_fields(status=change.status.with_fields(used_by=tuple(map(marked, change.status.used_by))))
 
 
 def _replaced_failures(deps: Deps, change: ChangeRequest) -> tuple[ReplacedFailure, ...]:

@@ -15,7 +15,7 @@ from lockflight.api.common import find
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import Debt
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.approvals.coverage import with_coverage
 from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.change import (
@@ -145,6 +145,7 @@ async def record_use(
         plan_digest=plan_digest,
         at=deps.clock.now(),
         freezes=tuple(f"{f.metadata.namespace}/{f.metadata.name}" for f in freezes),
+        rollback=promotion.spec.action is Action.ROLLBACK or None,
     )
     other_uses = tuple(recorded for recorded in change.status.used_by if recorded.promotion_uid != uid)
     if promotion.status.waves:

@@ -10,9 +10,10 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange, StandardUse
-from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.analysis.watch import failed_watch, is_inconclusive, is_watched
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import critical_freezes
+from lockflight.policy.changes.back_out import uses_with_setbacks
 from lockflight.policy.changes.tickets import required_systems
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.workflow.runtime.context import ReadContext
@@ -116,32 +117,29 @@ def _changes_following(deps: ReadContext, standard: StandardChange) -> Iterator[
 
 
 def _with_outcome(deps: ReadContext, use: StandardUse, change: ChangeRequest | None) -> StandardUse:
-    """The use with its outcome; a failed watch period and a later rollback count as failures, too."""
+    """The use with its outcome. The change knows what went wrong later, even if the promotion was deleted."""
     promotion = _promotion(deps, use.stack, use.promotion_uid)
+    if change is not None and _has_failed_later(deps, use, change):
+        return use.with_fields(outcome="Failed")
     if promotion is None:
         return use if use.outcome != "Running" else use.with_fields(outcome="Unknown")
-    phase = promotion.status.phase
-    if (
-        phase in _UNSUCCESSFUL
-        or failed_watch(promotion)
-        or (change is not None and _was_rolled_back(deps, promotion, change))
-    ):
+    status = promotion.status
+    if status.phase in _UNSUCCESSFUL or failed_watch(promotion) or use.outcome == "Failed":
         return use.with_fields(outcome="Failed")
-    if phase is not None and (phase.final or phase is Phase.AWAITING_SIGN_OFF):
-        return use.with_fields(outcome="Succeeded")
-    return use.with_fields(outcome="Running")
+    has_ended = status.phase is not None and (status.phase.final or status.phase is Phase.AWAITING_SIGN_OFF)
+    if not has_ended or is_watched(promotion):
+        return use.with_fields(outcome="Running")
+    is_known = status.verified_at is not None and not is_inconclusive(status.watch)
+    return use.with_fields(outcome="Succeeded" if is_known else "Unknown")
 
 
-def _was_rolled_back(deps: ReadContext, promotion: Promotion, change: ChangeRequest) -> bool:
-    stack, environment = promotion.metadata.namespace, promotion.spec.environment_ref.name
-    if any(use.rollback and use.environment == environment for use in change.status.used_by):
-        return True
-    other_promotions = (
-        _promotion(deps, stack, use.promotion_uid)
-        for use in change.status.used_by
-        if use.environment == environment and use.promotion_uid != promotion.metadata.uid
-    )
-    return any(other is not None and other.spec.action is Action.ROLLBACK for other in other_promotions)
+def _has_failed_later(deps: ReadContext, use: StandardUse, change: ChangeRequest) -> bool:
+    promotions = (_promotion(deps, use.stack, each.promotion_uid) for each in change.status.used_by)
+    uses = uses_with_setbacks(change, [each for each in promotions if each is not None])
+    own = next((each for each in uses if each.promotion_uid == use.promotion_uid), None)
+    if own is None:
+        return False
+    return own.failed_later or any(each.rollback and each.environment == own.environment for each in uses)
 
 
 def _promotion(deps: ReadContext, stack: str, uid: str) -> Promotion | None:

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.analysis import Analysis, AnalysisState, WatchStatus
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion, PromotionStatus
@@ -17,9 +18,9 @@ from lockflight.api.release import Passage, Release
 from lockflight.policy.analysis.measuring import describe_analysis, end_analysis, expected_end, is_running
 from lockflight.policy.analysis.soak import SoakCheck, soak_analyses, soak_checks
 from lockflight.policy.analysis.subjects import subjects
-from lockflight.policy.analysis.watch import is_watched, is_watching, judge_watch, start_watch
+from lockflight.policy.analysis.watch import is_inconclusive, is_watched, is_watching, judge_watch, start_watch
 from lockflight.policy.environments.targets import execution_order
-from lockflight.policy.promotion.after_watch import with_remediation
+from lockflight.policy.promotion.after_watch import is_recorded, too_late, with_remediation
 from lockflight.policy.records import soak_entry, watch_entry
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.ports.errors import GoneError, RefusedError
@@ -85,10 +86,25 @@ async def _watch(deps: Deps, promotion: Promotion) -> Promotion:
     if watch is not None and watch.state is AnalysisState.RUNNING:
         promotion = await _measure_watch(deps, promotion, watch)
         watch = promotion.status.watch
-    if watch is not None and watch.remediation == "Rollback":
+    if watch is not None and watch.remediation == "Rollback" and watch.rollback is None:
         watch = await _create_rollback(deps, promotion, watch)
         promotion = await write_status(deps, promotion, _with_watch(promotion, watch))
+    if watch is not None and watch.unrecorded and _is_recorded(deps, promotion):
+        promotion = await write_status(deps, promotion, _with_watch(promotion, watch.with_fields(unrecorded=None)))
     return promotion
+
+
+def _is_recorded(deps: Deps, promotion: Promotion) -> bool:
+    """Reading the release and the change here also makes their next status lead to another pass."""
+    store, stack, spec = deps.store, promotion.metadata.namespace, promotion.spec
+    namespace, _, name = (promotion.status.change or "").rpartition("/")
+    return is_recorded(
+        promotion,
+        store.get(Release, stack, spec.release_ref.name),
+        store.get(Environment, stack, spec.environment_ref.name),
+        store.get(ChangeRequest, namespace or stack, name) if name else None,
+        deps.clock.now(),
+    )
 
 
 def _with_watch(promotion: Promotion, watch: WatchStatus) -> PromotionStatus:
@@ -110,6 +126,8 @@ async def _measure_watch(deps: Deps, promotion: Promotion, before: WatchStatus) 
         # The record comes first: nothing would write it later, because the promotion itself has ended.
         await deps.leadership.fence()
         await deps.audit.seal(stack, watch_entry(promotion, watch))
+    if watch.state is AnalysisState.FAILED or is_inconclusive(watch):
+        watch = watch.with_fields(unrecorded=True)
     written = await write_status(deps, promotion, _with_watch(promotion, watch), guarded=True)
     if is_news and watch.state not in (AnalysisState.PASSED, AnalysisState.CANCELED):
         reason = reasons.UNHEALTHY if watch.state is AnalysisState.FAILED else reasons.METRICS_UNAVAILABLE
@@ -121,9 +139,14 @@ async def _create_rollback(deps: Deps, promotion: Promotion, watch: WatchStatus)
     """Create the promotion that rolls back. Its name is fixed, so that a crash cannot lead to a second one."""
     meta = promotion.metadata
     name = f"{meta.name[:200].rstrip('.-')}-rollback-{meta.uid[-8:].lstrip('-')}"
-    if later := [each for each in _later_promotions(deps, promotion) if each.metadata.name != name]:
-        outcome = f"but promotion {later[0].metadata.name} came first, so it is not rolled back"
-        return watch.with_fields(remediation="Hold", message=truncate(f"{watch.message}, {outcome}"))
+    with_rollback = watch.with_fields(rollback=name, message=truncate(f"{watch.message}: promotion {name}"))
+    if deps.store.get(Promotion, meta.namespace, name) is not None:
+        return with_rollback
+    if later := _later_promotions(deps, promotion):
+        outcome = f"promotion {later[0].metadata.name} came first, so it is not rolled back"
+        return await _hold_instead(deps, promotion, watch, outcome)
+    if late := too_late(watch, deps.clock.now()):
+        return await _hold_instead(deps, promotion, watch, f"it could not be created in time ({late})")
     spec: dict[str, Any] = {
         "action": Action.ROLLBACK.value,
         "releaseRef": {"name": watch.rollback_to},
@@ -143,7 +166,15 @@ async def _create_rollback(deps: Deps, promotion: Promotion, watch: WatchStatus)
         raise
     if created is not None:
         deps.store.put(created)
-    return watch.with_fields(rollback=name, message=truncate(f"{watch.message}: promotion {name}"))
+    return with_rollback
+
+
+async def _hold_instead(deps: Deps, promotion: Promotion, watch: WatchStatus, cause: str) -> WatchStatus:
+    """Correct the record, and with it the notification, which say that a rollback follows."""
+    held = watch.with_fields(remediation="Hold", message=truncate(f"{watch.message}, but {cause}"))
+    await deps.leadership.fence()
+    await deps.audit.seal(promotion.metadata.namespace, watch_entry(promotion, held.with_fields(unrecorded=None)))
+    return held
 
 
 # The soak

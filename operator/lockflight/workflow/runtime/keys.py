@@ -321,7 +321,7 @@ def _promotion(promotion: Promotion) -> object:
         gates_seen_by_peers(promotion) if waiting else (),
         status.sign_offs if status.phase is Phase.SUCCEEDED else (),
         promotion.metadata.annotations.get(CHECK_CONFIGURATION_ANNOTATION),
-        (status.watch.state, status.watch.remediation, status.watch.rollback) if status.watch else None,
+        (watch.state, watch.remediation, watch.rollback, watch.unrecorded) if (watch := status.watch) else None,
         tuple((each.state, each.blind_since) for each in status.soak or ()),
     )
 
