@@ -3,10 +3,12 @@
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import Any
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
+from lockflight.api.deployer import tool_in
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.promotion import Promotion
@@ -20,6 +22,7 @@ from lockflight.policy.environments.targets import (
     installed_components,
     revision_ledger,
     revisions_fingerprint,
+    unfinished_replacements,
     without_foreign_labels,
 )
 from lockflight.policy.environments.waves import promotion_in, promotions_in
@@ -37,6 +40,9 @@ from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import IgnoredFields, canonical_digest
 from lockflight.policy.terms.plan import PlanProblem, Ref, Revision
+from lockflight.policy.tools.handover import revisions_in_effect
+from lockflight.policy.tools.objects import Site
+from lockflight.policy.tools.pins import deploying_tool, pin_differences
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError
 from lockflight.workflow.runtime.deps import Deps, ReadContext
 from lockflight.workflow.runtime.keys import Index, target_value
@@ -135,29 +141,24 @@ async def compare_target(
 ) -> Drift | PlanProblem:
     """Compare the target now. ``revisions`` are those of the application; ``live`` are objects that were just read."""
     namespace = environment.target_namespace(application)
-    base = baselines(
-        revisions,
-        promotions_in(
-            environment,
-            promotions_revising(
-                deps, environment.metadata.namespace, environment.metadata.name, (r.helm_release for r in revisions)
-            ),
-        ),
-        _expected_helm_releases(deps, environment, application),
-    )
+    promotions = _promotions_of(deps, environment, revisions)
+    base = baselines(revisions, promotions, _expected_helm_releases(deps, environment, application))
     missing = [Difference(Ref(_HELM, "HelmRelease", name), "", "is missing") for name in base.missing]
     missing += [_unknown_revision(revision) for revision in base.foreign]
     missing += [_older_revision(revision, promoted) for revision, promoted in base.older]
     try:
         async with deps.working_on(namespace):
             comparisons = await _compare_releases(deps, namespace, base.releases, effective.spec, live or {})
+            pins = await compare_pins(deps, environment, effective, namespace, revisions)
     except _UnreadableError as problem:
         return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, str(problem))
     except PortError as problem:
         return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
-    differences = [*missing, *(each for _, fields in comparisons for each in fields)]
+    differences = [*missing, *chain(*(fields for _, fields in comparisons), *pins.values())]
     to_roll_back = tuple(
-        (comparison.promoted.helm_release, comparison.promoted.revision) for comparison, fields in comparisons if fields
+        (comparison.promoted.helm_release, comparison.promoted.revision)
+        for comparison, fields in comparisons
+        if fields or pins.get(comparison.promoted.helm_release)
     )
     to_reinstall = (
         *base.missing,
@@ -170,6 +171,38 @@ async def compare_target(
         to_roll_back=to_roll_back,
         to_reinstall=to_reinstall,
     )
+
+
+async def compare_pins(
+    deps: Deps, environment: Environment, effective: EffectiveEnvironment, namespace: str, revisions: Sequence[Revision]
+) -> Mapping[str, Sequence[Difference]]:
+    """By Helm release, how the objects of Argo CD or Flux differ from what Lockflight has pinned.
+
+    No request is made for what Helm has deployed. Raises PortError, also if the tool's objects cannot be read.
+    """
+    meta, chosen = environment.metadata, tool_in(effective.spec.deployer, environment.cluster)
+    differences = {}
+    for name in sorted({revision.helm_release for revision in revisions if revision.tool is not None}):
+        in_effect = revisions_in_effect(revisions, name)
+        if (tool := deploying_tool(in_effect)) is None:
+            continue
+        found = await deps.tools.observe(Site(meta.namespace, meta.name, namespace, name, tool))
+        if isinstance(found, PlanProblem) and found.reason in (reasons.TOOL_UNREADABLE, reasons.TOOL_TOO_OLD):
+            msg = f"could not read what {tool.type.product} deploys of {name}: {found.message}"
+            raise RefusedError(msg)
+        # Lockflight itself unpins after a failure, and to replace objects.
+        is_finished = len(in_effect) == 1 and name not in unfinished_replacements(
+            _promotions_of(deps, environment, revisions)
+        )
+        # Once the environment has another deployer, the platform team may release the objects.
+        must_be_pinned = is_finished and chosen is not None and chosen.without_repository == tool
+        differences[name] = tuple(pin_differences(tool, found, in_effect, must_be_pinned=must_be_pinned))
+    return differences
+
+
+def _promotions_of(deps: Deps, environment: Environment, revisions: Sequence[Revision]) -> Sequence[Promotion]:
+    meta, names = environment.metadata, (revision.helm_release for revision in revisions)
+    return promotions_in(environment, promotions_revising(deps, meta.namespace, meta.name, names))
 
 
 def last_reported_drift(

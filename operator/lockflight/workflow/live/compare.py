@@ -1,7 +1,8 @@
 """Compare live objects with the rendered manifests: after each apply, and every minute in UAT and Production."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Final
 
@@ -177,8 +178,18 @@ async def _compare_safely(deps: Deps, environment: Environment) -> None:
         log.warning("could not compare an environment", name=environment.metadata.name, problem=str(problem))
 
 
-_Compared = dict[tuple[str, str, str], tuple[tuple[Difference, ...], Mapping[Ref, Mapping[str, Any]]]]
-"""By namespace, application, and work stamp: how the target differs from what was applied, and its live objects."""
+@dataclass(frozen=True, slots=True)
+class _Comparison:
+    """How a target differs from what was applied, and the live objects that were read for that."""
+
+    differences: tuple[Difference, ...]
+    live: Mapping[Ref, Mapping[str, Any]]
+    unread: str = ""
+    """Why the objects of Argo CD or Flux were not compared."""
+
+
+_Compared = dict[tuple[str, str, str], _Comparison]
+"""By namespace, application, and work stamp."""
 
 
 async def _compare_with_retries(deps: Deps, environment: Environment) -> None:
@@ -210,20 +221,25 @@ async def _compare_environment(deps: Deps, environment: Environment, compared: _
     stamps = {(row.namespace, row.application): stamp for row, stamp in free}
     differing: dict[tuple[str, str], tuple[Difference, ...]] = {}
     live: dict[tuple[str, str], Mapping[Ref, Mapping[str, Any]]] = {}
+    unread: dict[tuple[str, str], str] = {}
     if is_recorded:
         for row, stamp in free:
             place = row.namespace, row.application
             if (found := compared.get((*place, stamp))) is not None:
-                differing[place], live[place] = found
-                deps.drift.record_differences(environment.in_cluster_of(row).target_key(row.application), found[0])
-        environment = await _write_condition(deps, environment, _describe_targets(deps, environment))
+                differing[place], live[place] = found.differences, found.live
+                key = environment.in_cluster_of(row).target_key(row.application)
+                deps.drift.record_differences(key, found.differences)
+                if found.unread:
+                    unread[place] = f"{environment.describe_target(row)}: {found.unread}"
+        environment = await _write_condition(deps, environment, _describe_targets(deps, environment), unread.values())
     environment = await check_and_revert_drift(deps, environment, effective, [row for row, _ in free], live, stamps)
     environment = await refresh_configuration_pending(deps, environment, effective)
     for row, _ in free if is_recorded else ():
         selected, applied = environment.in_cluster_of(row), differing.get((row.namespace, row.application))
         differences = (*(applied or ()), *unreported_drift(deps, selected, row.application, applied or ()))
-        await record_differences(deps, selected, row.application, differences, complete=applied is not None)
-        if applied is not None:
+        is_complete = applied is not None and (row.namespace, row.application) not in unread
+        await record_differences(deps, selected, row.application, differences, complete=is_complete)
+        if is_complete:
             deps.metrics.count("comparisons_total", stack=environment.metadata.namespace, environment=effective.name)
 
 
@@ -266,12 +282,11 @@ def _describe_targets(deps: Deps, environment: Environment) -> Sequence[str]:
 
 async def _compare_target(
     deps: Deps, environment: Environment, effective: EffectiveEnvironment, row: TargetStatus, stamp: str
-) -> tuple[tuple[Difference, ...], Mapping[Ref, Mapping[str, Any]]]:
-    """How the target differs from what was applied, and the live objects that were read for that."""
+) -> _Comparison:
     promotion = deps.store.promotion(row.promotion_uid)
     if promotion is None:
         # The promotion was pruned, so its revisions are unknown.
-        return (), {}
+        return _Comparison((), {})
     expected = await deps.comparisons.applied(
         stamp, row.namespace, lambda: read_expected(deps, environment, row, promotion)
     )
@@ -281,8 +296,11 @@ async def _compare_target(
     )
     differences = _differences(deps, tuple(applied), read, effective, row.namespace)
     foreign = _foreign_images(deps, environment, effective, promotion, read)
-    unpinned = await find_foreign_revisions(deps, environment, effective, row, promotion)
-    return (*differences, *foreign, *unpinned, *break_glass_writes(read.objects)), read.objects
+    try:
+        unpinned, unread = await find_foreign_revisions(deps, environment, effective, row, promotion), ""
+    except RefusedError as error:
+        unpinned, unread = (), str(error)
+    return _Comparison((*differences, *foreign, *unpinned, *break_glass_writes(read.objects)), read.objects, unread)
 
 
 def _foreign_images(
@@ -297,13 +315,15 @@ def _foreign_images(
     return tuple(foreign_images(live.objects.values(), live.pods, allowed))[:1] if allowed is not None else ()
 
 
-async def _write_condition(deps: Deps, environment: Environment, problems: Sequence[str]) -> Environment:
+async def _write_condition(
+    deps: Deps, environment: Environment, problems: Sequence[str], unread: Collection[str]
+) -> Environment:
     generation, now = environment.metadata.generation, deps.clock.now()
     matches = condition(
         reasons.LIVE_OBJECTS_MATCH,
-        not problems,
-        reasons.CHANGED if problems else reasons.UNCHANGED,
-        "; ".join(problems),
+        False if problems else None if unread else True,
+        reasons.CHANGED if problems else reasons.CANNOT_EVALUATE if unread else reasons.UNCHANGED,
+        "; ".join(problems or unread),
         generation=generation,
         now=now,
     )
@@ -313,6 +333,8 @@ async def _write_condition(deps: Deps, environment: Environment, problems: Seque
     conditions = merge(environment.status.conditions, [matches])
     status = environment.status.with_fields(conditions=conditions)
     environment = await write_status(deps, environment, status, guarded=True)
+    if unread and not problems:
+        deps.events.emit(environment, Severity.WARNING, matches.reason, matches.message)
     if problems:
         # The warning is the event about the finding, which is emitted only once.
         deps.events.emit(environment, Severity.NORMAL, matches.reason, matches.message)

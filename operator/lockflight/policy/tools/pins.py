@@ -1,0 +1,41 @@
+"""Compare what the objects of Argo CD or Flux deploy with the revisions that Lockflight has recorded."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from lockflight.api.deployer import DeployerType, Tool
+from lockflight.policy.live.manifest_comparison import Difference
+from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision, short_digest
+from lockflight.policy.tools.argocd import APPLICATION
+from lockflight.policy.tools.flux import KUSTOMIZATION
+from lockflight.policy.tools.objects import ToolObjects
+
+_MAX_REVISION: Final = 80
+
+
+def deploying_tool(in_effect: Sequence[Revision]) -> Tool | None:
+    """The tool that has deployed a component; None for Helm, and after a switch that has not succeeded."""
+    if not in_effect or in_effect[0].status is not HelmStatus.DEPLOYED:
+        return None
+    return in_effect[0].tool if len({revision.tool for revision in in_effect}) == 1 else None
+
+
+def pin_differences(
+    tool: Tool, found: ToolObjects | PlanProblem, in_effect: Sequence[Revision], *, must_be_pinned: bool
+) -> Iterator[Difference]:
+    """What somebody else than Lockflight has made the tool deploy, or stop deploying."""
+    kind = APPLICATION if tool.type is DeployerType.ARGO_CD else KUSTOMIZATION
+    name = in_effect[0].helm_release if isinstance(found, PlanProblem) else found.name
+    ref = Ref(kind.api_version, kind.kind, name, tool.namespace)
+    if isinstance(found, PlanProblem):
+        if must_be_pinned:
+            yield Difference(ref, "", f"cannot be compared with what Lockflight has pinned: {found.message}")
+    elif not found.pinned:
+        if must_be_pinned:
+            yield Difference(ref, "", "is no longer pinned")
+    else:
+        own = {revision.artifact for revision in in_effect}
+        for verb, digest in {"points to": found.pinned, "has synced": found.applied}.items():
+            if digest and short_digest(digest) not in own:
+                shown = digest if len(digest) <= _MAX_REVISION else f"{digest[: _MAX_REVISION - 1]}…"
+                yield Difference(ref, "", f"{verb} {shown}, which Lockflight did not pin")
