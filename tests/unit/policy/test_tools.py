@@ -170,6 +170,12 @@ def test_flux_is_not_resumed_before_it_has_the_artifact():
     assert (found.problem(), found.pin(REQUEST)) == (None, Pending("OCIArtifactPullFailed: why"))
 
 
+def test_flux_may_apply_a_failed_artifact_until_it_has_pulled_the_one_before():
+    rolled_back = {"spec": {"ref": {"digest": OLD}}}
+    assert kustomization(rolled_back).may_apply == {OLD, NEW}
+    assert kustomization(rolled_back, metadata={"annotations": {PIN_ANNOTATION: "none"}}).may_apply == set()
+
+
 def test_leftovers_of_a_failure_include_no_data():
     deployed, failed = (Revision("shop-web", 1, status) for status in (HelmStatus.DEPLOYED, HelmStatus.FAILED))
     before = [(deployed, [obj("Ingress", api="n/v1beta1"), obj("Service")]), (failed, [obj("PersistentVolumeClaim")])]

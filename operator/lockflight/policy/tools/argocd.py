@@ -10,6 +10,7 @@ from lockflight.api.deployer import NO_ARTIFACT, NOT_PINNED, PIN_ANNOTATION, too
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.tools.objects import (
     Failed,
+    FoundObjects,
     Manifest,
     Patch,
     Pending,
@@ -23,8 +24,10 @@ from lockflight.policy.tools.objects import (
     consenting,
     describe,
     is_pinned,
+    marked,
     one_line,
     replacing,
+    text_at,
     unwanted_fields,
 )
 
@@ -33,6 +36,7 @@ KINDS: Final = (APPLICATION,)
 
 _SKIP_RECONCILE: Final = "argocd.argoproj.io/skip-reconcile"
 _DESTRUCTIVE_OPTIONS: Final = ("Replace=true", "Force=true")
+_TERMINATE: Final = {"status": {"operationState": {"phase": "Terminating"}}}
 _OWN_CLUSTER: Final = (("server", "https://kubernetes.default.svc"), ("name", "in-cluster"))
 
 
@@ -49,31 +53,28 @@ def pulls_artifacts(schema: Manifest) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Application:
+class Application(FoundObjects):
     """Implements ``ToolObjects``."""
-
-    site: Site
-    obj: Manifest
-
-    @property
-    def name(self) -> str:
-        """The name of the Application."""
-        return str(self.obj["metadata"]["name"])
 
     @property
     def repository(self) -> str:
         """From where Argo CD pulls."""
-        return str(at(self.obj, "spec", "source", "repoURL") or "")
+        return text_at(self.obj, "spec", "source", "repoURL")
 
     @property
     def pinned(self) -> str:
         """The target revision; empty unless Lockflight has pinned the Application."""
-        return str(at(self.obj, "spec", "source", "targetRevision") or "") if is_pinned(self.obj) else ""
+        return text_at(self.obj, "spec", "source", "targetRevision") if is_pinned(self.obj) else ""
 
     @property
     def applied(self) -> str:
         """The revision of the last sync."""
-        return str(at(self._state, "syncResult", "revision") or at(self._state, "operation", "sync", "revision") or "")
+        return text_at(self._state, "syncResult", "revision") or text_at(self._state, "operation", "sync", "revision")
+
+    @property
+    def may_apply(self) -> frozenset[str]:
+        """A sync of another digest is ended whenever the pin moves."""
+        return self.while_pinned(self.pinned)
 
     def problem(self) -> PlanProblem | None:
         """Why Argo CD would not apply exactly the artifact."""
@@ -95,7 +96,7 @@ class Application:
     def pin(self, request: Request) -> Step:
         """The next step until a sync of the artifact has succeeded."""
         if annotation(self.obj, PIN_ANNOTATION) != request.token:
-            return self._end_sync() or self._start_sync(request)
+            return self._move_pin(request) or self._end_sync() or self._start_sync(request)
         phase = self._state.get("phase")
         if self.obj.get("operation") or phase in ("Running", "Terminating"):
             return Pending(
@@ -106,16 +107,16 @@ class Application:
             return self._start_sync(request)
         return None if phase == "Succeeded" else Failed(self._messages() or f"the sync ended in phase {phase}")
 
-    def unpin(self) -> Step:
+    def unpin(self, *, wait: bool = True) -> Step:
         """Argo CD neither syncs nor prunes while it cannot read its source."""
         if not is_pinned(self.obj):
             return None
-        changes = {
-            "metadata": {"annotations": {PIN_ANNOTATION: NOT_PINNED}},
-            "spec": {"source": {"targetRevision": NO_ARTIFACT}},
-            "operation": None,
-        }
-        return self._end_sync() or Patch(APPLICATION, self.obj, changes)
+        ending = self._end_sync()
+        if isinstance(ending, Patch) or (ending is not None and wait):
+            return ending
+        # Argo CD resumes no sync whose operation is gone.
+        changes = {**marked(NOT_PINNED), "spec": {"source": {"targetRevision": NO_ARTIFACT}}, "operation": None}
+        return Patch(APPLICATION, self.obj, changes)
 
     @property
     def _state(self) -> Manifest:
@@ -125,12 +126,20 @@ class Application:
     def _options(self) -> Sequence[str]:
         return at(self.obj, "spec", "syncPolicy", "syncOptions") or ()
 
+    def _move_pin(self, request: Request) -> Patch | None:
+        """The pin does not wait for a sync to end: if Argo CD is down, it would apply the old digest afterward."""
+        is_moved = (self.repository, self.pinned) == (request.repository, request.digest)
+        if is_moved or not self.pinned or self._end_sync() is None:
+            return None
+        source = {"repoURL": request.repository, "targetRevision": request.digest}
+        return Patch(APPLICATION, self.obj, {"spec": {"source": source}, **_TERMINATE})
+
     def _end_sync(self) -> Step:
         """Argo CD runs one sync at a time, and repeats a failed automatic one for minutes."""
         if not self.obj.get("operation"):
             return None
         if self._state.get("phase") == "Running":
-            return Patch(APPLICATION, self.obj, {"status": {"operationState": {"phase": "Terminating"}}})
+            return Patch(APPLICATION, self.obj, _TERMINATE)
         is_ending = self._state.get("phase") == "Terminating"
         return Pending("it has not ended the sync before: check that it runs") if is_ending else None
 
@@ -142,7 +151,7 @@ class Application:
             "sync": replacing(at(self.obj, "operation", "sync"), sync),
         }
         changes = {
-            "metadata": {"annotations": {PIN_ANNOTATION: request.token}},
+            **marked(request.token),
             "spec": {
                 "project": tool_account(self.site.namespace),
                 "source": replacing(at(self.obj, "spec", "source"), source),

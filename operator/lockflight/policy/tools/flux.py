@@ -10,6 +10,7 @@ from lockflight.api.deployer import NOT_PINNED, PIN_ANNOTATION, tool_account
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.tools.objects import (
     Failed,
+    FoundObjects,
     Manifest,
     Patch,
     Pending,
@@ -23,8 +24,10 @@ from lockflight.policy.tools.objects import (
     consenting,
     describe,
     is_pinned,
+    marked,
     one_line,
     replacing,
+    text_at,
     unwanted_fields,
 )
 
@@ -59,32 +62,30 @@ def find(site: Site, listed: Mapping[ToolKind, Sequence[Manifest]]) -> ToolObjec
 
 
 @dataclass(frozen=True, slots=True)
-class Kustomization:
+class Kustomization(FoundObjects):
     """Implements ``ToolObjects``."""
 
-    site: Site
-    obj: Manifest
     source: Manifest
-
-    @property
-    def name(self) -> str:
-        """The name of both objects."""
-        return str(self.obj["metadata"]["name"])
 
     @property
     def repository(self) -> str:
         """From where Flux pulls."""
-        return str(at(self.source, "spec", "url") or "")
+        return text_at(self.source, "spec", "url")
 
     @property
     def pinned(self) -> str:
         """The digest of the OCIRepository; empty unless Lockflight has pinned the Kustomization."""
-        return str(at(self.source, "spec", "ref", "digest") or "") if is_pinned(self.obj) else ""
+        return text_at(self.source, "spec", "ref", "digest") if is_pinned(self.obj) else ""
 
     @property
     def applied(self) -> str:
         """The revision that the Kustomization last tried to apply."""
         return _digest(at(self.obj, "status", "lastAttemptedRevision"))
+
+    @property
+    def may_apply(self) -> frozenset[str]:
+        """Until the source has pulled the pinned digest, Flux applies the one before."""
+        return self.while_pinned(self.pinned, self._pulled)
 
     def problem(self) -> PlanProblem | None:
         """Why Flux would not apply exactly the artifact."""
@@ -109,11 +110,11 @@ class Kustomization:
 
     def pin(self, request: Request) -> Step:
         """The source comes first: a Kustomization that is resumed applies whatever that has."""
-        requested = {"annotations": {PIN_ANNOTATION: request.token, _REQUESTED_AT: request.token}}
+        requested = marked(request.token, _REQUESTED_AT)
         if annotation(self.source, PIN_ANNOTATION) != request.token:
             ref = replacing(at(self.source, "spec", "ref"), {"digest": request.digest})
-            return Patch(SOURCE, self.source, {"metadata": requested, "spec": {"url": request.repository, "ref": ref}})
-        if _digest(at(self.source, "status", "artifact", "revision")) != request.digest:
+            return Patch(SOURCE, self.source, {**requested, "spec": {"url": request.repository, "ref": ref}})
+        if self._pulled != request.digest:
             return Pending(_trouble(self.source) or "it has not pulled the artifact: check that source-controller runs")
         if is_pinned(self.obj) and at(self.obj, "spec", "suspend"):
             return Pending("somebody has suspended it")
@@ -124,15 +125,20 @@ class Kustomization:
                 "serviceAccountName": tool_account(self.site.namespace),
                 "suspend": None,
             }
-            return Patch(KUSTOMIZATION, self.obj, {"metadata": requested, "spec": spec})
+            return Patch(KUSTOMIZATION, self.obj, {**requested, "spec": spec})
         return self._result(request)
 
-    def unpin(self) -> Step:
+    def unpin(self, *, wait: bool = True) -> Step:
         """Flux keeps applying the last artifact that it has, whatever the digest is, unless it is suspended."""
-        changes = {"metadata": {"annotations": {PIN_ANNOTATION: NOT_PINNED}}}
+        del wait
+        changes = marked(NOT_PINNED)
         if is_pinned(self.obj):
             return Patch(KUSTOMIZATION, self.obj, {**changes, "spec": {"suspend": True}})
         return Patch(SOURCE, self.source, changes) if is_pinned(self.source) else None
+
+    @property
+    def _pulled(self) -> str:
+        return _digest(at(self.source, "status", "artifact", "revision"))
 
     def _result(self, request: Request) -> Step:
         ready, status = _ready(self.obj), self.obj.get("status") or {}

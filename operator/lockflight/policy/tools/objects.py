@@ -102,6 +102,11 @@ class ToolObjects(Protocol):
         """The revision that the tool last applied or tried to apply; empty if there is none."""
         ...
 
+    @property
+    def may_apply(self) -> frozenset[str]:
+        """The digests that the tool may apply at any time, until it is pinned again or unpinned."""
+        ...
+
     def problem(self) -> PlanProblem | None:
         """Why the tool would not apply exactly the artifact that is pinned next."""
         ...
@@ -110,9 +115,30 @@ class ToolObjects(Protocol):
         """The next step until the tool has applied the artifact."""
         ...
 
-    def unpin(self) -> Step:
-        """The next step until the tool leaves the component alone. That deletes nothing."""
+    def unpin(self, *, wait: bool = True) -> Step:
+        """The next step until the tool leaves the component alone. That deletes nothing.
+
+        Without ``wait``, the tool need not confirm that it has stopped.
+        """
         ...
+
+
+@dataclass(frozen=True, slots=True)
+class FoundObjects:
+    """What the implementations of ``ToolObjects`` share."""
+
+    site: Site
+    obj: Manifest
+    """The object that applies: the Application or the Kustomization."""
+
+    @property
+    def name(self) -> str:
+        """The name of the tool's objects."""
+        return text_at(self.obj, "metadata", "name")
+
+    def while_pinned(self, *digests: str) -> frozenset[str]:
+        """The digests that are not empty; none unless Lockflight has pinned the objects."""
+        return frozenset(filter(None, digests)) if is_pinned(self.obj) else frozenset()
 
 
 def at(obj: Any, *path: str) -> Any:
@@ -122,9 +148,19 @@ def at(obj: Any, *path: str) -> Any:
     return obj
 
 
+def text_at(obj: Any, *path: str) -> str:
+    """A field of an object; empty if it is absent."""
+    return str(at(obj, *path) or "")
+
+
 def annotation(obj: Manifest, key: str) -> str:
     """Empty if the object does not have it."""
-    return str(at(obj, "metadata", "annotations", key) or "")
+    return text_at(obj, "metadata", "annotations", key)
+
+
+def marked(token: str, *more: str) -> dict[str, Any]:
+    """The merge patch that sets the pin's annotation, and ``more`` annotations, to ``token``."""
+    return {"metadata": {"annotations": dict.fromkeys((PIN_ANNOTATION, *more), token)}}
 
 
 def is_pinned(obj: Manifest) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
+from typing import Final
 
 from lockflight.api.address import cluster_of
 from lockflight.api.deployer import DeployerType, Tool, ToolStatus, tool_in
@@ -11,7 +12,7 @@ from lockflight.policy.environments.revisions import newest_revision
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import PlanProblem, Ref, Revision
+from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision, short_digest
 from lockflight.policy.tools.artifact import TOOL_LABELS
 from lockflight.policy.tools.objects import ToolObjects
 from lockflight.ports.deployer import Deployer, RecordIntent, Rollback
@@ -20,6 +21,8 @@ from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.helm.pin import Action, ActionError, Component, action_on, request_for
 from lockflight.workflow.helm.tool_deployer import ToolDeployer
 from lockflight.workflow.runtime.deps import Deps
+
+_HALT_TIMEOUT: Final = timedelta(seconds=30)
 
 
 async def deployer_for(
@@ -64,6 +67,33 @@ async def stop_tools(deps: Deps, component: Component, timeout: timedelta) -> He
     except RefusedError as error:
         return ActionError(f"the API server refused a request: {error}").result()
     return None
+
+
+async def halt_tools(deps: Deps, component: Component, returns_to: int = 0) -> str:
+    """After a failure, unpin the tools if one could still apply what has failed. Raises PortError.
+
+    Otherwise it would do so whenever it works again, even during a freeze. It may go on applying the deployed revision,
+    and ``returns_to``, if a rollback to that one is recorded. Returns what people need to know, if anything.
+    """
+    name, allowed = component.helm_release, _deployed_artifacts(component) | {component.revision(returns_to).artifact}
+    if all(revision.status is HelmStatus.DEPLOYED for revision in component.in_effect):
+        return ""
+    for tool in component.tools:
+        product = tool.type.product
+        try:
+            found = await deps.tools.observe(component.site(tool))
+            if not isinstance(found, PlanProblem) and set(map(short_digest, found.may_apply)) <= allowed:
+                continue
+            with action_on(deps, component, _HALT_TIMEOUT) as steps:
+                await steps.unpin_tools(wait=False)
+        except (ActionError, RefusedError) as error:
+            return f"{product} may still apply the failed revision of {name}: {error}"
+        return f"{product} no longer applies {name}, until the next promotion"
+    return ""
+
+
+def _deployed_artifacts(component: Component) -> set[str]:
+    return {revision.artifact for revision in component.in_effect if revision.status is HelmStatus.DEPLOYED}
 
 
 def _repository_of(deps: Deps, component: Component, revision: Revision) -> str:
@@ -139,10 +169,16 @@ class HelmDeployer:
         return list(dict.fromkeys(refs))
 
     async def _pinned(self) -> list[tuple[Tool, ToolObjects]]:
+        """The tools that apply the deployed revision."""
         observed = [
             (tool, await self._deps.tools.observe(self._component.site(tool))) for tool in self._component.tools
         ]
-        return [(tool, found) for tool, found in observed if not isinstance(found, PlanProblem) and found.pinned]
+        deployed = _deployed_artifacts(self._component)
+        return [
+            (tool, found)
+            for tool, found in observed
+            if not isinstance(found, PlanProblem) and found.pinned and short_digest(found.pinned) in deployed
+        ]
 
     async def _has_new_revision(self) -> bool:
         component = self._component

@@ -23,6 +23,7 @@ _FIRST_PAUSE: Final = timedelta(milliseconds=25)
 _PAUSE_GROWTH: Final = 1.1
 """So the end of a step is noticed late by at most a tenth of its duration."""
 _MAX_PAUSE: Final = timedelta(seconds=3)
+_CONFIRMS_WITHIN: Final = timedelta(minutes=1)
 _NOTHING_TO_UNPIN: Final = (
     reasons.TOOL_NOT_INSTALLED,
     reasons.TOOL_OBJECT_MISSING,
@@ -123,16 +124,19 @@ class Action:
         site = replace(self._component.site(tool), name=name)
         await self._drive(site, f"{tool.type.product} ({tool.namespace}/{name})", step)
 
-    async def unpin_tools(self, keep: Tool | None = None) -> None:
+    async def unpin_tools(self, keep: Tool | None = None, *, wait: bool = True) -> None:
         """Stop the tools that applied earlier revisions from applying them again.
 
-        One that may still be pinned fails the action: it could deploy its old digest at any later time.
+        One that may still be pinned fails the action: it could deploy its old digest at any later time. One that
+        does not confirm the end of a sync soon is taken to be down. Without ``wait``, it is not asked to.
         """
+        clock = self._deps.clock
+        confirm_by = clock.now() + min(_CONFIRMS_WITHIN, self._timeout / 2)
 
         def step(objects: ToolObjects | PlanProblem) -> Step:
             if isinstance(objects, PlanProblem):
                 return None if objects.reason in _NOTHING_TO_UNPIN else Failed(objects.message)
-            return objects.unpin()
+            return objects.unpin(wait=wait and clock.now() < confirm_by)
 
         for tool in self._component.tools:
             if keep is None or tool != keep.without_repository:

@@ -14,7 +14,7 @@ from lockflight.policy.records import rollback_entry
 from lockflight.policy.terms.plan import HelmStatus, Plan, Revision, short_digest
 from lockflight.ports.helm import HelmResult
 from lockflight.workflow.audit import trail
-from lockflight.workflow.helm.deployers import deploy, uninstall
+from lockflight.workflow.helm.deployers import deploy, halt_tools, uninstall
 from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.helm.replace import replace_for_rollback
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run, succeeded
@@ -66,6 +66,8 @@ async def remediate(run: Run, failure: Failure | None) -> None:
             await canaries.begin_to_stop(run)
         async with run.slot():
             problems = await _remediate_components(run, remediation)
+        if remediation == "Hold" or problems:
+            problems += await _halt_tools(run, remediation)
         if remediation == "Rollback" and not problems:
             problems = await canaries.settle(run, Goal.RETURN)
         elif remediation == "Hold" or problems:
@@ -100,7 +102,7 @@ def _choose_remediation(run: Run) -> Remediation:
         # Helm cannot undo external steps, and half of a bundle must not be rolled back.
         return "Hold"
     has_replaced = any(component.replaced for component in run.status.components)
-    if not has_replaced and not any(_made_by_this_promotion(run, r) for r in run.revisions):
+    if not has_replaced and not any(_made_by_this_promotion(run, r) or _is_own_rollback(run, r) for r in run.revisions):
         return "None"
     if run.promotion.spec.action is Action.ROLLBACK:
         # After a failed rollback, a person decides.
@@ -124,6 +126,30 @@ def _made_by_this_promotion(run: Run, revision: Revision) -> bool:
         and plan is not None
         and revision.plan == short_digest(plan.digest)
     )
+
+
+def _is_own_rollback(run: Run, revision: Revision) -> bool:
+    """Whether this promotion created the revision by a rollback, which copies the labels of an earlier promotion."""
+    return (
+        run.promotion.spec.action is Action.ROLLBACK
+        and bool(revision.promotion_uid)
+        and any(
+            c.helm_release == revision.helm_release and revision.revision in c.numbers for c in run.status.components
+        )
+    )
+
+
+async def _halt_tools(run: Run, remediation: Remediation) -> list[str]:
+    """Keep Argo CD and Flux from applying later what is about to be recorded as failed. Returns what was done."""
+    if not any(revision.tool for revision in run.revisions):
+        return []
+    run.revisions = await run.history()
+    messages = []
+    for each in run.status.components:
+        await run.fence()
+        returns_to = each.previous_revision if remediation == "Rollback" else 0
+        messages.append(await halt_tools(run.deps, run.component(each.helm_release), returns_to))
+    return list(filter(None, messages))
 
 
 async def _write_intent(run: Run, failure: Failure, remediation: Remediation) -> None:
