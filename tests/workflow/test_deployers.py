@@ -80,6 +80,18 @@ async def test_the_digest_is_in_the_audit_trail_before_it_is_pinned(world: ToolW
     assert world.helm.calls == []
 
 
+async def test_a_promotion_waits_for_the_tool_and_names_its_object(world: ToolWorld) -> None:
+    promotion = await world.promote(await world.release("1.0.0"), "integration")
+    seen = []
+
+    async def look() -> None:
+        seen.append((await world.status("Promotion", promotion))["waitsFor"])
+
+    world.faults.meanwhile["push"] = look
+    await world.settle()
+    assert seen == ["Argo CD (argocd/shop)"]
+
+
 async def test_a_failed_sync_is_rolled_back_even_if_the_registry_lost_the_artifact(world: ToolWorld) -> None:
     first = await world.artifact(await world.deploy("1.0.0"))
     world.tools.registry.clear()

@@ -11,7 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.cluster import Cluster
-from lockflight.api.deployer import ToolStatus
+from lockflight.api.deployer import ToolStatus, tool_in
 from lockflight.api.environment_rules import HelmRules
 from lockflight.api.promotion import ComponentStatus, Phase, Promotion, PromotionStatus
 from lockflight.api.release import Release
@@ -92,6 +92,11 @@ class Run:
             msg = f"{self.deps.leadership.holder} lost and regained leadership since it claimed this execution"
             raise NotLeaderError(msg)
 
+    @property
+    def deployer(self) -> str:
+        """``waitsFor`` while the deployer works, and nothing more is known."""
+        return waits_for_deployer(self.effective, self.namespace, self.status.components)
+
     def slot(self) -> AbstractAsyncContextManager[None]:
         """Needed for Helm actions after the verification, before which the slot was given back."""
         meta = self.promotion.metadata
@@ -140,8 +145,12 @@ class Run:
             each.with_fields(tool=tool) if each.helm_release == helm_release and each.tool != tool else each
             for each in self.status.components
         )
-        if components != self.status.components:
-            await self.save(self.status.with_fields(components=components))
+        if components == self.status.components:
+            return
+        status = self.status.with_fields(components=components)
+        if status.waits_for == self.deployer:
+            status = status.with_fields(waits_for=waits_for_deployer(self.effective, self.namespace, components))
+        await self.save(status)
 
     async def expect(self, helm_release: str, revision: int) -> None:
         """Write which revision Helm is about to create, to tell it from revisions that others create at the same
@@ -255,6 +264,17 @@ SLOW_CHECK_INTERVAL: Final = timedelta(seconds=20)
 _FREQUENT_CHECKS: Final = 12
 
 
+def waits_for_deployer(
+    effective: EffectiveEnvironment | None, namespace: str, components: Sequence[ComponentStatus] = ()
+) -> str:
+    """The name of the deployer in a target, with the tool's objects as far as they are known."""
+    tool = tool_in(effective.spec.deployer if effective is not None else None, cluster_of(namespace))
+    if tool is None:
+        return WAITS_FOR_HELM
+    objects = ", ".join(f"{each.tool.namespace}/{each.tool.name}" for each in components if each.tool)
+    return truncate(f"{tool.type.product} ({objects})", 512) if objects else tool.type.product
+
+
 async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> None:
     """Write the audit record of what is about to be done. Raises PortError if that fails: nothing may be applied
     then."""
@@ -273,11 +293,11 @@ async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> N
         raise UnreachableError(message) from problem
     waits_for = run.status.waits_for or ""
     if (
-        waits_for != WAITS_FOR_HELM
+        waits_for != run.deployer
         and not waits_for.startswith(CANNOT_CONTINUE)
         and authorized_step(run.status.steps) is None
     ):
-        await run.save(run.status.with_fields(waits_for=WAITS_FOR_HELM))
+        await run.save(run.status.with_fields(waits_for=run.deployer))
 
 
 @asynccontextmanager
@@ -293,7 +313,7 @@ async def report_pod_problems(run: Run, workloads: Collection[Ref]) -> AsyncIter
 
 
 async def _watch_pods(run: Run, workloads: Collection[Ref], ended: asyncio.Event) -> None:
-    reported = frozenset[tuple[str, str]]() if run.status.waits_for == WAITS_FOR_HELM else None
+    reported = frozenset[tuple[str, str]]() if run.status.waits_for == run.deployer else None
     checks = 0
     while not await run.deps.sleep_unless(
         ended,
@@ -310,9 +330,9 @@ async def _watch_pods(run: Run, workloads: Collection[Ref], ended: asyncio.Event
             now = frozenset((each.pod, each.kind) for each in problems) or frozenset({("", tool)} if tool else ())
             if now == reported or ended.is_set():
                 continue
-            text = tool or WAITS_FOR_HELM
+            text = tool or run.deployer
             if problems:
-                text = f"{tool.partition(': ')[0] or WAITS_FOR_HELM}: {run.shown(describe_problems(problems))}"
+                text = f"{tool.partition(': ')[0] or run.deployer}: {run.shown(describe_problems(problems))}"
             text = truncate(text, 512)
             await run.save(run.status.with_fields(waits_for=text))
         except PortError:
@@ -322,7 +342,7 @@ async def _watch_pods(run: Run, workloads: Collection[Ref], ended: asyncio.Event
             run.deps.events.emit(run.promotion, Severity.WARNING, reasons.PODS_NOT_READY, text)
         reported = now
     if reported:
-        run.status = run.status.with_fields(waits_for=WAITS_FOR_HELM)
+        run.status = run.status.with_fields(waits_for=run.deployer)
 
 
 def _tool_progress(run: Run) -> str:

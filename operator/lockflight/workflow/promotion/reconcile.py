@@ -67,7 +67,7 @@ from lockflight.workflow.gather import gatherer, rule_objects
 from lockflight.workflow.gather.coverage import covered_by_sign_offs
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.snapshot import expected_snapshot, remember_snapshot
-from lockflight.workflow.helm.run import WAITS_FOR_HELM
+from lockflight.workflow.helm.run import waits_for_deployer
 from lockflight.workflow.promotion import external, metrics
 from lockflight.workflow.promotion.execute import execute
 from lockflight.workflow.promotion.external import reconcile_sign_off
@@ -338,7 +338,7 @@ async def _write_intent(
         release_digest=snapshot.release.status.digest if snapshot.release else None,
         covers=covered_by_sign_offs(deps, snapshot),
         forecast=None,
-        waits_for=WAITS_FOR_HELM,
+        waits_for=waits_for_deployer(snapshot.effective, plan.namespace),
     )
     try:
         promotion = await write_status(deps, promotion, status, guarded=True)
