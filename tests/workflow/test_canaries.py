@@ -180,6 +180,24 @@ async def test_the_canary_is_stopped_even_if_the_release_is_left_in_place(canary
     assert (phase, "gate ChangeControl closed" in message) == ("Failed", True)
 
 
+async def test_a_canary_that_completes_before_it_can_be_stopped_is_not_recorded_as_aborted(canary: Canary) -> None:
+    await canary.begin({"strategy": "Manual"})
+    await canary.fake.approve("payments-1.1.0", decision="Withdrawn")
+    await canary.wait(minutes=1)
+    canary.status = {"phase": "Progressing"}
+    await canary.wait()
+    assert (await canary.ended())[0] == "Failed"
+    assert canary.fake.records(AuditAction.FINISHED)[-1].spec.facts["canaries"][0]["state"] == "Completed"
+
+
+async def test_a_canary_that_cannot_be_resumed_says_when_it_ends_and_how_to_end_it_now(canary: Canary) -> None:
+    canary.status = at_step(3, pauseConditions=[{"reason": "InconclusiveAnalysisRun"}])
+    await canary.begin()
+    waits_for = (await canary.shown())["waitsFor"]
+    assert "inconclusive" in waits_for
+    assert waits_for.endswith(f"at 2026-12-01 13:00Z, or now with lockflight -n payments abort {canary.promotion}")
+
+
 async def test_pods_may_only_run_the_images_of_this_plan_and_the_previous_one(canary: Canary) -> None:
     await canary.begin()
     canary.fake.cluster.pods = [pod("old", OLD), pod("new", NEW)]

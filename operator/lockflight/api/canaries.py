@@ -43,6 +43,11 @@ class CanaryState(StrEnum):
         """Whether its controller does nothing more."""
         return self in (CanaryState.COMPLETED, CanaryState.ABORTED)
 
+    @property
+    def is_held(self) -> bool:
+        """Whether it does not continue until somebody acts."""
+        return self in (CanaryState.PAUSED, CanaryState.WAITING)
+
 
 class CanaryStatus(Schema):
     """A Rollout of Argo Rollouts, or a Canary of Flagger."""

@@ -1,14 +1,15 @@
 """How the status of a Rollout or a Canary is read, and what is written to steer it."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
 
 from lockflight.api.canaries import CanaryState, CanaryStatus
+from lockflight.api.environment import EnvironmentSpec
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.promotion.canaries.flagger import SKIPPED_ANNOTATION
-from lockflight.policy.promotion.canaries.following import judge
+from lockflight.policy.promotion.canaries.following import judge, with_progress
 from lockflight.policy.promotion.canaries.progress import Goal, Progress
 from tests.canaries import at_step, canary, deployment, rollout
 
@@ -78,6 +79,8 @@ def test_an_abort_from_an_earlier_promotion_is_retried_but_never_one_of_this() -
         (at_step(1), Goal.RESUME, None),
         (at_step(3, pauseConditions=[{"reason": "InconclusiveAnalysisRun"}]), Goal.RESUME, None),
         (at_step(1), Goal.STOP, {"abort": True}),
+        # Argo Rollouts removes an abort for as long as promoteFull is set.
+        (at_step(1, promoteFull=True), Goal.STOP, {"abort": True, "promoteFull": False}),
         (at_step(1), Goal.SKIP, {"promoteFull": True}),
         (at_step(1), Goal.RETURN, {"promoteFull": True}),
         # The status is still that of the bad version.
@@ -144,3 +147,45 @@ def test_the_analysis_is_switched_on_again_at_the_end_or_by_the_next_promotion(g
     obj = canary("Succeeded")
     obj["metadata"]["annotations"] = {SKIPPED_ANNOTATION: "false"}
     assert patched([obj, *others], goal) == {"spec": {"skipAnalysis": False}}
+
+
+def with_webhook(obj: dict[str, Any], kind: str) -> dict[str, Any]:
+    obj["spec"]["analysis"]["webhooks"] = [{"name": "load"}, {"name": "ask ops", "type": kind, "url": "http://t0ken@x"}]
+    return obj
+
+
+@pytest.mark.parametrize(("phase", "weight"), [("WaitingPromotion", 50), ("Finalising", 100)])
+def test_the_weight_is_not_zero_when_flagger_resets_it_in_its_status(phase: str, weight: int) -> None:
+    assert judged([canary(phase, canaryWeight=0), *NOT_COPIED]).weight == weight
+
+
+@pytest.mark.parametrize(
+    ("phase", "kind"),
+    [
+        ("Waiting", "confirm-rollout"),
+        ("Progressing", "confirm-traffic-increase"),
+        ("WaitingPromotion", "confirm-promotion"),
+    ],
+)
+def test_a_gate_of_flagger_is_named_with_what_to_do_and_may_take_as_long_as_a_pause(phase: str, kind: str) -> None:
+    progress = judged([with_webhook(canary(phase), kind), *NOT_COPIED])
+    assert f'{kind} webhook "ask ops"' in progress.message
+    assert ("/gate/open" in progress.message, "t0ken" in progress.message) == (True, False)
+    status = CanaryStatus(name="Canary/web", component="app", state=CanaryState.PENDING, role="canary")
+    spec = EnvironmentSpec.model_validate({"tier": "Production", "target": {"namespace": "shop"}})
+    assert with_progress(status, progress, "", spec, timedelta(minutes=10), STARTED).due_by == STARTED + timedelta(
+        hours=4
+    )
+
+
+@pytest.mark.parametrize(
+    ("reason", "last_run", "state"),
+    [("Waiting", AFTER, "Running"), ("Failed", AFTER, "Running"), ("Failed", "2026-12-01T09:06:00Z", "Aborted")],
+)
+def test_a_canary_behind_a_gate_is_stopped_once_flagger_has_left_it_failed(
+    reason: str, last_run: str, state: str
+) -> None:
+    """At its next run, Flagger takes the version for a new one, and waits for the gate again."""
+    conditions = [{"type": "Promoted", "reason": reason, "lastUpdateTime": AFTER}]
+    obj = with_webhook(canary("Failed", conditions=conditions, lastTransitionTime=last_run), "confirm-rollout")
+    assert judged([obj, *NOT_COPIED], Goal.STOP, "Waiting").state == state

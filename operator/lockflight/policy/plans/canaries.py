@@ -40,6 +40,17 @@ def flagger_analysis(canary: Manifest) -> Any:
     return at(canary, "spec", "analysis") or at(canary, "spec", "canaryAnalysis")
 
 
+def flagger_webhooks(canary: Manifest, *types: str) -> Sequence[str]:
+    """The names of a Canary's webhooks of these types."""
+    webhooks = _items(at(flagger_analysis(canary), "webhooks"))
+    return [str(at(each, "name")) for each in webhooks if (at(each, "type") or "rollout") in types]
+
+
+def flagger_skips(canary: Manifest) -> bool:
+    """Whether a Canary tells Flagger to promote without steps and analysis."""
+    return bool(at(canary, "spec", "skipAnalysis") or at(flagger_analysis(canary), "skipAnalysis"))
+
+
 def flagger_weights(canary: Manifest) -> Sequence[int]:
     """The weights through which a Canary goes; empty if it counts iterations instead."""
     analysis = flagger_analysis(canary)

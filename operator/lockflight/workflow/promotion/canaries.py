@@ -149,14 +149,19 @@ async def _check_images(run: PlannedRun, live: Objects) -> Failure | None:
 
 
 async def _show(run: PlannedRun, unfinished: Sequence[CanaryStatus]) -> None:
-    first = min(unfinished, key=lambda canary: canary.state is not CanaryState.PAUSED, default=None)
+    first = min(unfinished, key=lambda c: (c.state is not CanaryState.PAUSED, not c.state.is_held), default=None)
     await run.save(run.status.with_fields(waits_for=_waits_for(run, first) if first else WAITS_FOR_HELM))
 
 
 def _waits_for(run: Run, canary: CanaryStatus) -> str:
-    if canary.state is not CanaryState.PAUSED or canary.message or canary.due_by is None:
-        return truncate(": ".join(filter(None, (canary.name, following.describe(canary)))), 512)
     meta, position = run.promotion.metadata, f" at {canary.position}" if canary.position else ""
+    described = ": ".join(filter(None, (canary.name, following.describe(canary))))
+    if canary.state is CanaryState.WAITING and canary.due_by is not None:
+        abort = f"lockflight -n {meta.namespace} abort {meta.name}"
+        ending = f"; it is aborted at {canary.due_by:%Y-%m-%d %H:%MZ}, or now with {abort}"
+        return truncate(described, 512 - len(ending)) + ending
+    if canary.state is not CanaryState.PAUSED or canary.message or canary.due_by is None:
+        return truncate(described, 512)
     return truncate(
         f"{canary.name} is paused{position}, and is aborted at {canary.due_by:%Y-%m-%d %H:%MZ} unless somebody with "
         f"role {canary.role} resumes it: lockflight -n {meta.namespace} canary resume {meta.name}",
@@ -179,7 +184,7 @@ async def settle(run: Run, goal: Goal) -> list[str]:
     reached = {component.name for component in run.status.components if component.state != "Pending"}
     canaries = [c for c in run.status.canaries or () if c.component in reached or c.state is not CanaryState.PENDING]
     problems = await _reach(run, canaries, goal)
-    for canary in canaries if not problems else ():
+    for canary in _current(run, [each.name for each in canaries]) if not problems else ():
         if not canary.state.ended:
             _note(run, following.aborted(canary, "the promotion was backed out"))
     return problems
@@ -196,6 +201,8 @@ async def _reach(run: Run, canaries: Sequence[CanaryStatus], goal: Goal) -> list
                 await _patch(run, canary, progress.patch)
         except RefusedError as error:
             return [f"could not make the canaries {task}: {run.shown(str(error))}"]
+        if goal is Goal.STOP:
+            _note_completed(run, judged)
         unsettled = [(c, p) for c, p in judged if not _is_settled(p, goal, exists=following.ref_of_canary(c) in live)]
         if run.deps.clock.now() >= deadline:
             return [f"{c.name} did not {task} within {format_duration(run.timeout)}: {p.message}" for c, p in unsettled]
@@ -205,6 +212,15 @@ async def _reach(run: Run, canaries: Sequence[CanaryStatus], goal: Goal) -> list
             await run.save(run.status.with_fields(waits_for=f"{canaries[0].name} to {task}"))
             await run.deps.clock.sleep(POLL_INTERVAL)
     return []
+
+
+def _note_completed(run: Run, judged: Sequence[tuple[CanaryStatus, Progress]]) -> None:
+    """It was too late to stop these: the new version has all traffic."""
+    deployed = {component.name for component in run.status.components if component.state == "Deployed"}
+    for canary, progress in judged:
+        if progress.state is CanaryState.COMPLETED and canary.component in deployed and not canary.state.ended:
+            message = "it was complete before it could be stopped"
+            _note(run, canary.with_fields(state=progress.state, weight=100, due_by=None, pause=None, message=message))
 
 
 def _is_settled(progress: Progress, goal: Goal, *, exists: bool) -> bool:

@@ -13,7 +13,13 @@ from typing import Any, Final
 from lockflight.api.canaries import CanaryState
 from lockflight.api.common import GROUP
 from lockflight.policy.live.canary_objects import PRIMARY, Manifest, at, primary_of, tracked_configs, workload_of
-from lockflight.policy.plans.canaries import flagger_analysis, flagger_steps, flagger_weights
+from lockflight.policy.plans.canaries import (
+    flagger_analysis,
+    flagger_skips,
+    flagger_steps,
+    flagger_webhooks,
+    flagger_weights,
+)
 from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress, is_after, status_patch
 from lockflight.policy.terms.plan import Ref
 
@@ -22,6 +28,7 @@ SKIPPED_ANNOTATION: Final = f"{GROUP}/skip-analysis-was"
 
 _ANALYZING: Final = ("Progressing", "WaitingPromotion")
 _BUSY: Final = (*_ANALYZING, "Promoting", "Finalising")
+_BEFORE_START, _BEFORE_STEP, _BEFORE_PROMOTION = "confirm-rollout", "confirm-traffic-increase", "confirm-promotion"
 _NOT_COPIED: Final = ("flagger-id", "kubectl.kubernetes.io/restartedAt")
 
 
@@ -44,6 +51,8 @@ def judge(canary: Manifest, live: Mapping[Ref, Manifest], goal: Goal, started_at
         return replace(progress, patch=_restore(skipped_from))
     if goal in (Goal.STOP, Goal.RETURN) and not progress.state.ended:
         return replace(progress, patch=_fail(canary))
+    if goal is Goal.STOP and progress.state is CanaryState.ABORTED and _may_start_again(canary):
+        return Progress(CanaryState.RUNNING, "Flagger has not confirmed the failure yet")
     return progress
 
 
@@ -52,12 +61,14 @@ def _progress(
 ) -> Progress:
     status = canary.get("status") or {}
     phase = status.get("phase") or "Initializing"
-    promoted: Manifest = next((each for each in status.get("conditions") or () if at(each, "type") == "Promoted"), {})
+    promoted = _promoted_condition(canary)
+    if phase == "WaitingPromotion":
+        return replace(_position(canary), state=CanaryState.WAITING, message=_gate(canary, _BEFORE_PROMOTION))
     if phase in _BUSY:
-        waits = phase == "WaitingPromotion"
         failed_checks = f"failed checks: {status['failedChecks']}" if status.get("failedChecks") else ""
-        message = "a confirm-promotion webhook has to agree" if waits else failed_checks
-        return replace(_position(canary), state=CanaryState.WAITING if waits else CanaryState.RUNNING, message=message)
+        is_gated = phase == "Progressing" and bool(flagger_weights(canary) and flagger_webhooks(canary, _BEFORE_STEP))
+        message = "; ".join(filter(None, (failed_checks, _gate(canary, _BEFORE_STEP) if is_gated else "")))
+        return replace(_position(canary), message=message, is_gated=is_gated)
     is_new = not is_copied or status.get("lastAppliedSpec") != status.get("lastPromotedSpec")
     if phase == "Failed" and is_new and failures_since and is_after(promoted.get("lastUpdateTime"), failures_since):
         return Progress(CanaryState.ABORTED, str(promoted.get("message") or "its analysis failed"))
@@ -67,19 +78,47 @@ def _progress(
             return Progress(CanaryState.COMPLETED, weight=100)
         return Progress(CanaryState.RUNNING, "the pods of the primary Deployment are not ready")
     if phase == "Waiting":
-        return Progress(CanaryState.WAITING, "a confirm-rollout webhook has to agree")
+        return Progress(CanaryState.WAITING, _gate(canary, _BEFORE_START))
     if at(canary, "spec", "suspend"):
         return Progress(CanaryState.PENDING, "spec.suspend keeps Flagger from starting")
     again = "; it does not repeat a failed analysis until the pod template changes" if phase == "Failed" else ""
     return Progress(CanaryState.PENDING, f"Flagger has not started yet{again}")
 
 
+def _promoted_condition(canary: Manifest) -> Manifest:
+    return next((each for each in at(canary, "status", "conditions") or () if at(each, "type") == "Promoted"), {})
+
+
+def _gate(canary: Manifest, kind: str) -> str:
+    """Without the webhook's address, which may contain a token."""
+    names = " and ".join(f'"{name[:64]}"' for name in flagger_webhooks(canary, kind)[:2])
+    subject = "each step" if kind == _BEFORE_STEP else "it"
+    return (
+        f"{subject} needs the consent of the {kind} webhook {names}".rstrip()
+        + ": open that gate where the webhook runs (in Flagger's load tester, with POST /gate/open)"
+    )
+
+
+def _may_start_again(canary: Manifest) -> bool:
+    """Flagger notes a version only after its confirm-rollout webhooks, or at its next run in phase Failed.
+
+    That run still takes the version for a new one. The failure holds once a later run has left it as it is.
+    """
+    if not flagger_webhooks(canary, _BEFORE_START):
+        return False
+    promoted, last_run = _promoted_condition(canary), at(canary, "status", "lastTransitionTime")
+    # Both are in UTC, from the same clock.
+    return promoted.get("reason") != "Failed" or str(last_run or "") <= str(promoted.get("lastUpdateTime"))
+
+
 def _position(canary: Manifest) -> Progress:
     weights, steps = flagger_weights(canary), flagger_steps(canary)
-    weight = at(canary, "status", "canaryWeight") or 0
+    phase, weight = at(canary, "status", "phase"), at(canary, "status", "canaryWeight") or 0
+    # In these phases, Flagger resets the weight in its status, but not in the route.
+    weight = {"WaitingPromotion": min(max(weights, default=0), 100), "Finalising": 100}.get(phase, weight)
     done = at(canary, "status", "iterations") or sum(each <= weight for each in weights)
-    step = min(max(done, 1), steps) if at(canary, "status", "phase") == "Progressing" else steps
-    skipping = bool(at(canary, "spec", "skipAnalysis") or at(flagger_analysis(canary), "skipAnalysis"))
+    step = min(max(done, 1), steps) if phase == "Progressing" else steps
+    skipping = flagger_skips(canary)
     return Progress(CanaryState.RUNNING, step=step, steps=steps, weight=weight if weights else None, skipping=skipping)
 
 

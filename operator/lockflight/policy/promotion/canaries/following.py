@@ -29,7 +29,6 @@ from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, Ref
 
 _MAX_MESSAGE_LENGTH: Final = 1024
-_HELD: Final = (CanaryState.PAUSED, CanaryState.WAITING)
 
 
 def initial_canaries(s: Snapshot, plan: Plan) -> tuple[CanaryStatus, ...]:
@@ -90,12 +89,11 @@ def with_progress(
     if progress.state is CanaryState.ABORTED:
         # The controllers reset step and weight, but people want to know where it failed.
         return aborted(canary, progress.message)
-    is_held = progress.state in _HELD
-    if is_held:
-        allowed = parse_duration(_rules(spec).resume_within or DEFAULT_RESUME_WITHIN)
-    else:
-        allowed = timeout + parse_duration(canary.planned_duration or "0s")
-    has_moved = (progress.step or 0) > (canary.step or 0) or is_held != (canary.state in _HELD)
+    is_held = progress.state.is_held
+    for_pause = parse_duration(_rules(spec).resume_within or DEFAULT_RESUME_WITHIN)
+    for_step = timeout + parse_duration(canary.planned_duration or "0s")
+    allowed = for_pause if is_held else max(for_pause, for_step) if progress.is_gated else for_step
+    has_moved = (progress.step or 0) > (canary.step or 0) or is_held != canary.state.is_held
     due_by = now + allowed if has_moved or canary.due_by is None else canary.due_by
     is_paused = progress.state is CanaryState.PAUSED
     return canary.with_fields(

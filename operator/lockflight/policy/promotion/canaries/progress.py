@@ -43,6 +43,8 @@ class Progress:
     weight: int | None = None
     skipping: bool = False
     patch: Patch | None = None
+    is_gated: bool = False
+    """Whether a webhook can hold this step without the controller's status saying so."""
 
 
 def status_patch(**fields: Any) -> Patch:

@@ -42,9 +42,7 @@ def judge(rollout: Manifest, live: Mapping[Ref, Manifest], goal: Goal, started_a
         # Until the controller has set abortedAt, the new version still has its traffic.
         return progress if status.get("abortedAt") else replace(progress, state=CanaryState.RUNNING)
     if goal is Goal.STOP:
-        if is_promoted or not status.get("stableRS"):
-            return replace(progress, state=CanaryState.ABORTED)
-        return replace(progress, state=CanaryState.RUNNING, patch=status_patch(abort=True))
+        return _stop(progress, status, is_promoted=is_promoted)
     if goal in (Goal.SKIP, Goal.RETURN) and not is_promoted and not progress.skipping:
         return replace(progress, state=CanaryState.RUNNING, patch=status_patch(promoteFull=True))
     if goal is Goal.RESUME and state is CanaryState.PAUSED:
@@ -52,6 +50,16 @@ def judge(rollout: Manifest, live: Mapping[Ref, Manifest], goal: Goal, started_a
         version = {"resourceVersion": at(rollout, "metadata", "resourceVersion")}
         return replace(progress, patch=Patch({"metadata": version, "status": {"pauseConditions": None}}, "status"))
     return progress
+
+
+def _stop(progress: Progress, status: Manifest, *, is_promoted: bool) -> Progress:
+    if is_promoted:
+        return replace(progress, state=CanaryState.COMPLETED, weight=100)
+    if not status.get("stableRS"):
+        return replace(progress, state=CanaryState.ABORTED)
+    # The controller removes an abort for as long as promoteFull is set.
+    patch = status_patch(abort=True, promoteFull=False) if progress.skipping else status_patch(abort=True)
+    return replace(progress, state=CanaryState.RUNNING, patch=patch)
 
 
 def _is_observed(rollout: Manifest, live: Mapping[Ref, Manifest]) -> bool:
