@@ -11,10 +11,14 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Promotion
 from lockflight.insight.views.headline import headline
 from lockflight.insight.views.promotion import progress
+from lockflight.policy.live.facts import ref_of
+from lockflight.policy.promotion.canaries.flagger import SKIPPED_ANNOTATION
+from lockflight.policy.terms.plan import Ref
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.live.compare import compare_targets
 from lockflight.workflow.promotion.canaries import POLL_INTERVAL
-from tests.canaries import at_step, pod, rollout, template
+from tests.canaries import at_step, deployment, pod, rollout, template
+from tests.canaries import canary as flagger_canary
 from tests.waiting import until
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -24,7 +28,7 @@ EMERGENCIES = {**PRODUCTION["changeControl"], "emergency": {"approvals": [{"role
 
 def render(job: HelmJob) -> Rendered:
     obj = rollout()
-    spec = {**obj["spec"], "template": template(job.values["image"])}
+    spec = {**obj["spec"], "selector": {"matchLabels": {"app": "web"}}, "template": template(job.values["image"])}
     return Rendered(({"apiVersion": obj["apiVersion"], "kind": "Rollout", "metadata": {"name": "web"}, "spec": spec},))
 
 
@@ -36,6 +40,7 @@ class Canary:
     def __init__(self, fake: FakeWorld) -> None:
         self.fake, self.status = fake, at_step(1)
         fake.helm._render, fake.helm.mutate = render, self._live
+        self.releases = [("1.0.0", OLD, "Uninstall"), ("1.1.0", NEW, "HelmRollback")]
         fake.task = asyncio.ensure_future(asyncio.sleep(0))
 
     def _live(self, obj: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -48,7 +53,7 @@ class Canary:
     async def begin(self, change: Mapping[str, Any] | None = None, **environment: Any) -> None:
         fake = self.fake
         await fake.environment("production", {**PRODUCTION, "changeControl": EMERGENCIES, **environment})
-        for version, image, strategy in (("1.0.0", OLD, "Uninstall"), ("1.1.0", NEW, "HelmRollback")):
+        for version, image, strategy in self.releases:
             release = await fake.release(version, values={"app": {"image": image}})
             given = {"strategy": strategy, **((change or {}) if image == NEW else {})}
             await (fake.emergency if given.pop("emergency", False) else fake.change)(release, release, **given)
@@ -72,6 +77,7 @@ class Canary:
     async def decide(self, by: str = "sam", **fields: Any) -> None:
         raw = await self.fake.raw("Promotion", self.promotion)
         entry = {"role": "canary", "canary": "Rollout/web", "result": "Passed", "by": by, **fields}
+        entry = {key: value for key, value in entry.items() if value is not None}
         await self.fake._append(raw, "attestations", {**entry, "planDigest": raw["status"]["plan"]["digest"]})
         await self.wait()
 
@@ -212,6 +218,45 @@ async def test_pods_may_only_run_the_images_of_this_plan_and_the_previous_one(ca
     )
 
 
+@pytest.mark.parametrize(("ran_before", "phase"), [(False, "RolledBack"), (True, "Deploying")])
+async def test_without_a_previous_plan_pods_may_keep_the_images_that_they_ran(
+    canary: Canary, *, ran_before: bool, phase: str
+) -> None:
+    canary.releases = [("1.1.0", NEW, "Uninstall")]
+    canary.fake.cluster.pods = [pod("old", OLD)] if ran_before else []
+    await canary.begin()
+    canary.fake.cluster.pods = [pod("old", OLD), pod("new", NEW)]
+    await canary.wait(minutes=1)
+    assert (await canary.shown())["phase"] == phase
+
+
+def of_experiment(image: str) -> dict[str, Any]:
+    made = pod("5f-2-0-baseline", image)
+    made["metadata"]["labels"] = {"app": "web", "rollouts-pod-template-hash": "6c"}
+    return made
+
+
+@pytest.mark.parametrize("other", [of_experiment("other"), {**pod("other", "other"), "status": {"phase": "Failed"}}])
+async def test_another_image_in_an_experiment_or_in_a_pod_that_has_ended_is_recorded(
+    canary: Canary, other: Any
+) -> None:
+    await canary.begin()
+    canary.fake.cluster.pods = [other]
+    await canary.wait(minutes=1)
+    facts = canary.fake.records(AuditAction.FINISHED)[-1].spec.facts
+    assert (facts["phase"], "runs image other" in facts["message"]) == ("RolledBack", True)
+
+
+async def test_another_image_during_the_verification_fails_the_promotion(canary: Canary) -> None:
+    canary.releases, canary.status = [("1.1.0", NEW, "Uninstall")], {}
+    await canary.begin(exit={"verification": [{"name": "smoke", "external": {"role": "qa", "timeout": "1h"}}]})
+    assert (await canary.shown())["phase"] == "AwaitingVerification"
+    canary.fake.cluster.pods = [pod("other", "other")]
+    await canary.decide(canary=None, verification="smoke", role="qa")
+    phase, message = await canary.ended()
+    assert (phase, "runs image other" in message) == ("RolledBack", True)
+
+
 async def test_another_image_after_the_canary_is_an_unauthorized_change(canary: Canary) -> None:
     canary.status = {}
     await canary.begin()
@@ -220,6 +265,25 @@ async def test_another_image_after_the_canary_is_an_unauthorized_change(canary: 
         await compare_targets(canary.fake.process.deps)
         conditions = (await canary.fake.status("Environment", "production"))["conditions"]
         assert next(each["status"] for each in conditions if each["type"] == "LiveObjectsMatch") == matches
+
+
+async def test_an_analysis_that_was_left_off_is_switched_on_before_the_next_version_is_applied(canary: Canary) -> None:
+    fake, left, written = canary.fake, flagger_canary(), []
+    left["metadata"]["annotations"] = {SKIPPED_ANNOTATION: "null"}
+
+    def with_flagger(job: HelmJob) -> Rendered:
+        image = job.values["image"]
+        return Rendered((flagger_canary(), deployment(image), deployment(image, primary=True)))
+
+    async def patch_object(namespace: str, _: Ref, patch: Mapping[str, Any], __: str) -> None:
+        target = fake.cluster.lives(namespace)[ref_of(deployment())]
+        written.append((target["spec"]["template"]["spec"]["containers"][0]["image"], patch["spec"]))
+
+    fake.helm._render, fake.helm.mutate = with_flagger, lambda obj: left if obj["kind"] == "Canary" else obj
+    fake.cluster.patch_object = patch_object
+    await canary.begin()
+    # The first is that of the first promotion, because this Canary ignores it.
+    assert written[1] == (OLD, {"skipAnalysis": None})
 
 
 async def test_a_canary_has_to_fit_into_the_schedule(canary: Canary) -> None:

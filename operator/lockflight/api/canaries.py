@@ -5,11 +5,12 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
-from lockflight.api.common import Duration, Label, ObjectName, Schema, Time, Timeout
+from lockflight.api.common import Duration, Image, Label, ObjectName, Schema, Time, Timeout
 
 DEFAULT_ROLE: Final = "canary"
 DEFAULT_RESUME_WITHIN: Final = "4h"
 MAX_CANARIES: Final = 32
+MAX_IMAGES: Final = 32
 
 CanaryName = Annotated[str, Field(max_length=261, pattern=r"^(Rollout|Canary)/[-a-z0-9.]+$")]
 PauseId = Annotated[str, Field(min_length=1, max_length=80)]
@@ -68,6 +69,9 @@ class CanaryStatus(Schema):
     may_skip: Literal[True] | None = Field(None, description="true: an emergency change allows skipping the analysis.")
     skipped: Literal[True] | None = Field(None, description="true: its controller was told to skip the analysis.")
     skipped_by: ObjectName | None = Field(None, description="Who decided that in an emergency.")
+    images_before: Annotated[tuple[Image, ...], Field(max_length=MAX_IMAGES)] | None = Field(
+        None, description="If no earlier plan is known: the images that its pods ran before, which they may keep."
+    )
     message: Annotated[str, Field(max_length=1024)] = Field("", description="What its controller reports.")
 
     @property

@@ -337,6 +337,15 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    imagesBefore:
+                      description: 'If no earlier plan is known: the images that its
+                        pods ran before, which they may keep.'
+                      items:
+                        maxLength: 512
+                        minLength: 1
+                        type: string
+                      maxItems: 32
+                      type: array
                     maySkip:
                       description: 'true: an emergency change allows skipping the
                         analysis.'

@@ -118,15 +118,23 @@ def is_controllers_field(live: Manifest, path: Path) -> bool:
     return manager == FLAGGER if is_service and path[-1] != ROLLOUT_HASH else manager in CANARY_CONTROLLERS
 
 
-def pod_images(canary: Manifest, pods: Iterable[Manifest]) -> Iterator[tuple[Manifest, str]]:
-    """The running and starting pods of all versions of a canary, once for each of their images."""
+def pod_images(canary: Manifest, pods: Iterable[Manifest], *, ended: bool = False) -> Iterator[tuple[Manifest, str]]:
+    """The pods of all versions of a canary, once for each of their images. ``ended``: also those that run no more."""
     target = None if is_rollout(canary) else workload_of(canary)
     names = (target.name, target.name + PRIMARY) if target else (ref_of(canary).name,)
     label = "pod-template-hash" if target else ROLLOUT_HASH
     for pod in pods:
-        if at(pod, "metadata", "deletionTimestamp") or at(pod, "status", "phase") in ("Succeeded", "Failed"):
+        has_ended = at(pod, "metadata", "deletionTimestamp") or at(pod, "status", "phase") in ("Succeeded", "Failed")
+        if has_ended and not ended:
             continue
         replica_sets = {f"{name}-{at(pod, 'metadata', 'labels', label)}" for name in names}
-        if any(owner.get("name") in replica_sets for owner in at(pod, "metadata", "ownerReferences") or ()):
+        is_owned = any(owner.get("name") in replica_sets for owner in at(pod, "metadata", "ownerReferences") or ())
+        if is_owned or _is_selected(canary, pod):
             containers = (container for kind in CONTAINERS for container in at(pod, "spec", kind) or ())
             yield from ((pod, str(container.get("image"))) for container in containers)
+
+
+def _is_selected(rollout: Manifest, pod: Manifest) -> bool:
+    """Whether Argo Rollouts made the pod with this Rollout's labels under another name, as in an experiment."""
+    selector, labels = at(rollout, "spec", "selector", "matchLabels"), at(pod, "metadata", "labels") or {}
+    return bool(selector) and ROLLOUT_HASH in labels and selector.items() <= labels.items()

@@ -3,6 +3,7 @@
 Everything is judged from the live objects and the promotion's status, so another process can continue at any time.
 """
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -15,8 +16,8 @@ from lockflight.api.canaries import CanaryState, CanaryStatus
 from lockflight.api.common import format_duration
 from lockflight.api.promotion import Action, Attestation, Promotion
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.live.canary_objects import Manifest
-from lockflight.policy.promotion.canaries import following
+from lockflight.policy.live.canary_objects import Manifest, is_canary
+from lockflight.policy.promotion.canaries import flagger, following
 from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Ref
@@ -42,8 +43,26 @@ Objects = Mapping[Ref, Manifest]
 
 async def expect(run: PlannedRun, s: Snapshot, *, resumed: bool) -> None:
     """Write the canaries of the plan before anything is applied, so that they can be stopped even without the plan."""
-    if not resumed or run.status.canaries is None:
-        await run.save(run.status.with_fields(canaries=following.initial_canaries(s, run.planned.plan) or None))
+    if resumed and run.status.canaries is not None:
+        return
+    canaries = following.initial_canaries(s, run.planned.plan)
+    # What is refused here fails the promotion when it follows them.
+    with suppress(RefusedError):
+        if canaries and following.previous_promotion(run.promotion, _others(run)) is None:
+            manifests = await asyncio.to_thread(_manifests, run)
+            pods = (await run.deps.target.live(run.namespace, (), pods=True)).pods
+            earlier = run.status.canaries or ()
+            canaries = tuple(following.with_images_before(each, manifests, pods, earlier) for each in canaries)
+        live = await _read_own(run, canaries)
+        for canary in canaries:
+            await _patch(run, canary, flagger.end_skipping(live.get(following.ref_of_canary(canary), {})))
+    await run.save(run.status.with_fields(canaries=canaries or None))
+
+
+def _manifests(run: PlannedRun) -> Sequence[Manifest]:
+    """The canaries of the plan. Slow: call it in a thread."""
+    approved = (each.of(revision) for each in run.planned.approved.values() for revision in (1, 2))
+    return [obj for each in approved for obj in each.planned if is_canary(obj)]
 
 
 async def follow(run: PlannedRun, applied: int) -> Failure | None:
@@ -137,10 +156,23 @@ async def _calendar_is_closed(run: PlannedRun) -> str:
     return "; ".join(f"gate {each.gate} is closed: {each.verdict.message}" for each in closed)
 
 
-async def _check_images(run: PlannedRun, live: Objects) -> Failure | None:
-    place = target_value(run.application, run.effective.name)
-    others = run.deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, run.promotion.metadata.namespace, place)
-    allowed = following.allowed_images(run.promotion, others, run.effective.spec)
+async def check_images(run: Run) -> Failure | None:
+    """Check the pods of the canaries once more, because the verification can take hours. Raises PortError."""
+    try:
+        return await _check_images(run, await _read_own(run, run.status.canaries or ()))
+    except RefusedError as error:
+        return Failure(run.shown(f"could not read the pods of the canaries: {error}"), summary="A request was refused")
+
+
+def _others(run: Run) -> Sequence[Promotion]:
+    place = target_value(run.application, run.promotion.spec.environment_ref.name)
+    return run.deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, run.promotion.metadata.namespace, place)
+
+
+async def _check_images(run: Run, live: Objects) -> Failure | None:
+    if not live or run.effective is None:
+        return None
+    allowed = following.allowed_images(run.promotion, _others(run), run.effective.spec)
     if allowed is None:
         return None
     pods = (await run.deps.target.live(run.namespace, (), pods=True)).pods
@@ -230,11 +262,14 @@ def _is_settled(progress: Progress, goal: Goal, *, exists: bool) -> bool:
 
 async def _read(run: Run, canaries: Sequence[CanaryStatus]) -> Objects:
     """The canaries first: what they refer to is then at least as new as their status."""
-    if not canaries:
-        return {}
-    own = (await run.deps.target.live(run.namespace, [*map(following.ref_of_canary, canaries)], pods=False)).objects
+    own = await _read_own(run, canaries)
     related = tuple(dict.fromkeys(ref for obj in own.values() for ref in following.related(obj)))
     return {**own, **(await run.deps.target.live(run.namespace, related, pods=False)).objects} if related else own
+
+
+async def _read_own(run: Run, canaries: Sequence[CanaryStatus]) -> Objects:
+    refs = [*map(following.ref_of_canary, canaries)]
+    return (await run.deps.target.live(run.namespace, refs, pods=False)).objects if refs else {}
 
 
 def _judge(run: Run, canary: CanaryStatus, live: Objects, goal: Goal) -> Progress:

@@ -116,6 +116,9 @@ async def execute(
 
 async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> datetime | None:
     """Continue once our own verifications have passed in this cluster. Returns when to continue if others follow."""
+    if failure := await canaries.check_images(run):
+        await remediate(run, failure)
+        return None
     if next_wave(run.status) is not None:
         await _uninstall_removed_components(run, s, release)
     until = await finish_cluster(run, s.environment) or await external.begin_verification(run)
@@ -180,7 +183,10 @@ async def _finish_external_verification(run: Run, s: Snapshot) -> bool:
         return True
     if run.release is None or run.effective is None or not external_verifications_passed(run.status):
         return False
-    await _complete(run, s, run.release, run.effective)
+    if failure := await canaries.check_images(run):
+        await remediate(run, failure)
+    else:
+        await _complete(run, s, run.release, run.effective)
     return True
 
 

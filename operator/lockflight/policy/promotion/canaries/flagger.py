@@ -56,6 +56,12 @@ def judge(canary: Manifest, live: Mapping[Ref, Manifest], goal: Goal, started_at
     return progress
 
 
+def end_skipping(canary: Manifest) -> Patch | None:
+    """Switches the analysis on again, if an earlier promotion ended before it could."""
+    was = at(canary, "metadata", "annotations", SKIPPED_ANNOTATION)
+    return None if was is None else _restore(was)
+
+
 def _progress(
     canary: Manifest, live: Mapping[Ref, Manifest], failures_since: datetime | None, *, is_copied: bool
 ) -> Progress:

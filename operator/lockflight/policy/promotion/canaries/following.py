@@ -9,6 +9,7 @@ from lockflight.api.canaries import (
     DEFAULT_RESUME_WITHIN,
     DEFAULT_ROLE,
     MAX_CANARIES,
+    MAX_IMAGES,
     CanaryRules,
     CanaryState,
     CanaryStatus,
@@ -53,7 +54,8 @@ def initial_canaries(s: Snapshot, plan: Plan) -> tuple[CanaryStatus, ...]:
                     may_skip=True if emergency else None,
                 )
             )
-    return tuple(found[:MAX_CANARIES])
+    # A chart may render one canary differently for an upgrade.
+    return tuple({canary.name: canary for canary in found}.values())[:MAX_CANARIES]
 
 
 def _rules(spec: EnvironmentSpec | None) -> CanaryRules:
@@ -140,23 +142,47 @@ def describe(canary: CanaryStatus) -> str:
 def allowed_images(promotion: Promotion, others: Iterable[Promotion], spec: EnvironmentSpec) -> frozenset[str] | None:
     """The images of the plan of ``promotion``, of the last verified one before, and of all that started after that.
 
-    Also the environment's sidecars. None if nothing was verified before: then it is unknown what ran.
+    Also the environment's sidecars. If nothing was verified before, the images that ran before take the place of that
+    plan. None if they are unknown, too.
     """
-    started = sorted((p for p in (*others, promotion) if p.status.execution is not None), key=execution_order)
-    before = [p for p in started if p.status.verified_at and execution_order(p) < execution_order(promotion)]
-    if not before:
+    others = tuple(others)
+    previous = previous_promotion(promotion, others)
+    noted = [each.images_before for each in promotion.status.canaries or () if each.images_before is not None]
+    if previous is None and not noted:
         return None
-    plans = (p.status.plan for p in started if execution_order(p) >= execution_order(before[-1]))
+    started = (p for p in (*others, promotion) if p.status.execution is not None)
+    plans = (p.status.plan for p in started if execution_order(p) >= execution_order(previous or promotion))
     planned = (image for plan in plans if plan for component in plan.components for image in component.images)
-    return frozenset((*planned, *(spec.entry.images.local if spec.entry and spec.entry.images else ())))
+    return frozenset(planned).union(*noted, spec.entry.images.local if spec.entry and spec.entry.images else ())
+
+
+def previous_promotion(promotion: Promotion, others: Iterable[Promotion]) -> Promotion | None:
+    """The last one that was verified before ``promotion`` started."""
+    verified = (p for p in others if p.status.execution is not None and p.status.verified_at)
+    return max(
+        (p for p in verified if execution_order(p) < execution_order(promotion)), key=execution_order, default=None
+    )
+
+
+def with_images_before(
+    canary: CanaryStatus, manifests: Iterable[Manifest], pods: Sequence[Manifest], earlier: Iterable[CanaryStatus]
+) -> CanaryStatus:
+    """The status with the images that its ``pods`` run now, and that they ran in the ``earlier`` clusters."""
+    own = (obj for obj in manifests if f"{obj.get('kind')}/{at(obj, 'metadata', 'name')}" == canary.name)
+    images = {image for obj in own for _, image in pod_images(obj, pods)}
+    images.update(*(each.images_before or () for each in earlier if each.name == canary.name))
+    return canary.with_fields(images_before=tuple(sorted(image[:512] for image in images))[:MAX_IMAGES])
 
 
 def foreign_images(
     objects: Iterable[Manifest], pods: Sequence[Manifest], allowed: Collection[str], since: datetime | None = None
 ) -> Iterator[Difference]:
-    """Pods of the canaries among ``objects`` with other images than ``allowed``; with ``since``, only newer pods."""
+    """Pods of the canaries among ``objects`` with other images than ``allowed``; with ``since``, only newer pods.
+
+    Those count even if they have ended.
+    """
     for canary in filter(is_canary, objects):
-        for pod, image in pod_images(canary, pods):
+        for pod, image in pod_images(canary, pods, ended=since is not None):
             if image not in allowed and (since is None or is_after(at(pod, "metadata", "creationTimestamp"), since)):
                 what = f"runs image {image[:256]}, which neither the approved plan nor the previous one has"
                 yield Difference(ref_of(canary), "/spec/containers", what, image, pod=str(at(pod, "metadata", "name")))
