@@ -87,9 +87,9 @@ class Schema(Copied):
 
     model_config = ConfigDict(frozen=True, populate_by_name=True, alias_generator=to_camel, extra="forbid")
 
-    def dump(self) -> dict[str, Any]:
-        """The object as the API server stores it: JSON types, camelCase, absent fields instead of null."""
-        return self.model_dump(mode="json", by_alias=True, exclude_none=True)
+    def dump(self, fields: set[str] | None = None) -> dict[str, Any]:
+        """The object, or these fields of it, as the API server stores it: JSON types, camelCase, and no null."""
+        return self.model_dump(mode="json", by_alias=True, exclude_none=True, include=fields)
 
 
 class Cel(NamedTuple):

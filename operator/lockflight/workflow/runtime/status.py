@@ -34,8 +34,10 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
     """
     if status == obj.status:
         return obj
-    target = obj.with_fields(status=status)
-    patch = merge_patch(obj.status.dump(), target.status.dump())
+    old, new = obj.status, obj.with_fields(status=status).status
+    # Most of a status is the very same as before, and dumping it is what takes time.
+    replaced = {name for name, value in new if value is not getattr(old, name)}
+    patch = merge_patch(old.dump(replaced), new.dump(replaced))
     if not patch:
         return obj
     written = await deps.hub.patch_status(

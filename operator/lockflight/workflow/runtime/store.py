@@ -168,9 +168,7 @@ class Store:
             (Index.PROMOTIONS_INTO_TARGET, stack, target_value(each, environment)) for each in (application, "")
         )
         self._reads.note(place, of_deleted)
-        with self.without_tracking():
-            executing = self.by_index(Promotion, Index.EXECUTING_IN, stack, environment) if application else ()
-        lost = tuple(p for p in executing if not self._application_of(p))
+        lost = self._in_both((Index.EXECUTING_IN, stack, environment), of_deleted) if application else ()
         uid, known = promotion.metadata.uid, self._others.setdefault(place, {})
         if uid not in known:
             into = self._indexed.get(place, {})
@@ -178,6 +176,11 @@ class Store:
                 p for p in into.values() if isinstance(p, Promotion) and p.metadata.uid != uid
             )
         return TargetPromotions((*known[uid], *lost)) if lost else known[uid]
+
+    def _in_both(self, *places: tuple[Index, str, str]) -> tuple[Promotion, ...]:
+        """The promotions that are in two indexes, at the cost of the smaller one."""
+        fewer, more = sorted((self._indexed.get(place, {}) for place in places), key=len)
+        return tuple(obj for name, obj in fewer.items() if name in more and isinstance(obj, Promotion))
 
     def siblings(self, namespace: str, application: str) -> ApplicationReleases:
         """The releases of one application by name. Returns the same mapping until one of them changes."""
