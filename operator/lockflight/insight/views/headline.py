@@ -143,6 +143,8 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.TOOL_OBJECT_INVALID: "Deployer is misconfigured",
         reasons.UNSUPPORTED_BY_TOOL: "Deployer cannot apply it",
         reasons.UNMANAGED: "Unmanaged Helm release",
+        reasons.CANARY_UNSUPPORTED: "Canary cannot be followed",
+        reasons.ANALYSIS_SKIPPED: "Skips its canary's analysis",
         reasons.IMMUTABLE_FIELD: "Changes an immutable field",
         reasons.CLAIMED_BY_OTHER_APPLICATION: "Helm release name taken",
         reasons.NOTHING_TO_REMOVE: "Nothing to remove",
@@ -392,6 +394,8 @@ def _executing(promotion: Promotion) -> Headline:
     canaries = [each for each in status.canaries or () if not each.state.ended and each.due_by is not None]
     if any(each.state is CanaryState.PAUSED for each in canaries):
         return Headline("Canary paused", Tone.PEOPLE)
+    if any(each.state is CanaryState.WAITING for each in canaries):
+        return Headline("Canary waits", Tone.PEOPLE)
     if canaries and promotion.spec.action is Action.DEPLOY:
         return Headline(f"Canary at {canaries[0].weight}%" if canaries[0].weight else "Canary", Tone.BUSY)
     doing = {Action.DEPLOY: "Deploying", Action.ROLLBACK: "Rolling back", Action.REMOVE: "Removing"}

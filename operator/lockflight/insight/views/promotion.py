@@ -37,6 +37,7 @@ _BY_REASON = {
     reasons.HELM_STORAGE_UNREADABLE: _READ_AGAIN,
     reasons.CLUSTER_SCOPED: f"disable these objects in the chart's values; {_ANOTHER_VERSION} --values FILE",
     reasons.IMMUTABLE_FIELD: f"keep the fields, or allow the replacement; {_ANOTHER_VERSION} --replace KIND/NAME",
+    reasons.CANARY_UNSUPPORTED: f"change the chart as the message says; {_ANOTHER_VERSION}",
     reasons.NAMESPACE_NOT_ALLOWED: _ALLOW,
     reasons.WILDCARD_ROLE: _ALLOW,
     reasons.RELEASE_MISSING: "abort this promotion: lockflight -n {stack} abort {name}",

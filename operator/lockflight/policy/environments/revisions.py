@@ -107,6 +107,14 @@ def newest_revision(revisions: tuple[Revision, ...], helm_release: str) -> Revis
     return max((r for r in revisions if r.helm_release == helm_release), key=lambda r: r.revision, default=None)
 
 
+def is_deployed(plan: Plan, revisions: tuple[Revision, ...]) -> bool:
+    """Whether exactly this plan runs already."""
+    newest = (newest_revision(revisions, component.helm_release) for component in plan.components)
+    return all(
+        r is not None and r.status is HelmStatus.DEPLOYED and r.plan == short_digest(plan.digest) for r in newest
+    )
+
+
 # Removal of an application.
 
 

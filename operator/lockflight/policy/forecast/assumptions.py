@@ -267,6 +267,8 @@ def _completes_change(s: Snapshot, verdict: Verdict, at: datetime, now: datetime
     change = s.change
     if change is None or verdict.reason in (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.CANNOT_EVALUATE):
         return None
+    if verdict.reason == reasons.ANALYSIS_SKIPPED:
+        return None
     return replace(s, changes=(_completed(change, s),)) if s.bulk_change is None else None
 
 

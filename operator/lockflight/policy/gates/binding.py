@@ -7,7 +7,8 @@ from lockflight.api import reasons
 from lockflight.api.address import namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
-from lockflight.policy.environments.revisions import newest_revision
+from lockflight.policy.environments.revisions import is_deployed, newest_revision
+from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.immutable import describe_obstacle
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
@@ -74,6 +75,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
     if s.tool_problem is not None:
         return waiting(s.tool_problem.reason, s.tool_problem.message, now + RECHECK_INTERVAL)
+    if canary_problem := _canary_problem(inputs, s.plan):
+        return waiting(reasons.CANARY_UNSUPPORTED, canary_problem)
     unmanaged = _unmanaged_release(s.plan, s.revisions, inputs.release.spec.adopted_helm_releases())
     if unmanaged is not None:
         return waiting(
@@ -99,6 +102,13 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(reasons.IMMUTABLE_FIELD, obstacle, now + RECHECK_INTERVAL)
     bound = f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {s.stack}"
     return passed(f"{bound}; replaces {join_names(map(str, s.immutable), 5)}" if s.immutable else bound)
+
+
+def _canary_problem(inputs: GateInput, plan: Plan) -> str:
+    """The first one. It never keeps people from going back, or from restoring what runs."""
+    if inputs.rollback or is_deployed(plan, inputs.snapshot.revisions):
+        return ""
+    return next(unsupported_canaries(plan, inputs.effective.spec), "")
 
 
 def _unmanaged_release(plan: Plan, revisions: tuple[Revision, ...], adopted: Collection[str]) -> str | None:

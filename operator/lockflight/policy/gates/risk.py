@@ -1,9 +1,13 @@
-"""Gate Risk: a change states its risk and its impact on security. A high risk needs more approvals."""
+"""Gate Risk: a change states its risk and its impact on security, and keeps the analyses of its canaries.
+
+A high risk needs more approvals.
+"""
 
 from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import ChangeType, Tier
+from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.risk import (
     declared_risk,
     effective_risk,
@@ -11,6 +15,9 @@ from lockflight.policy.changes.risk import (
     target_difference,
     target_risk,
 )
+from lockflight.policy.environments.revisions import is_deployed
+from lockflight.policy.plans.canary_problems import dropped_analyses
+from lockflight.policy.plans.difference import join_names
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.former_digests import lacks_security_impact
 from lockflight.policy.terms.plan import Plan
@@ -27,6 +34,15 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(
             reasons.SECURITY_IMPACT_MISSING,
             f"change {change.metadata.name} does not state its impact on security: {security_impact_advice(change)}",
+        )
+    if not is_emergency(change) and (dropped := _dropped_analyses(inputs)):
+        release, environment = inputs.release.metadata.name, inputs.effective.name
+        return waiting(
+            reasons.ANALYSIS_SKIPPED,
+            f"{join_names(dropped, 5)}, and skipping an analysis needs an emergency: restore it in the chart or its "
+            "values. To do without it for good, the platform team names the canary in "
+            f"spec.helm.noWaitFor of {environment}. In an incident, abort this promotion and run lockflight -n "
+            f"{inputs.snapshot.stack} emergency deploy {release} --env {environment} --incident INCIDENT",
         )
     if change.spec.type is not ChangeType.NORMAL:
         return not_applicable("applies only to normal changes")
@@ -51,3 +67,13 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         *computed.reasons,
     ]
     return passed(f"risk {level}: {'; '.join(parts)}")
+
+
+def _dropped_analyses(inputs: GateInput) -> list[str]:
+    """If it is unknown what runs, this gate or StandardPattern is closed for that reason."""
+    s = inputs.snapshot
+    if inputs.rollback or not isinstance(s.plan, Plan) or not isinstance(s.running_footprints, tuple):
+        return []
+    if is_deployed(s.plan, s.revisions):
+        return []
+    return list(dropped_analyses(s.running_footprints, s.plan, inputs.effective.spec))

@@ -1,4 +1,4 @@
-"""The canaries among rendered objects, and how long each takes if all goes well."""
+"""The canaries among rendered objects, what each checks, and how long it takes if all goes well."""
 
 import math
 import re
@@ -24,15 +24,39 @@ def planned_canaries(objects: Sequence[Manifest]) -> tuple[PlannedCanary, ...]:
     found = []
     for obj in filter(is_canary, objects):
         seconds = _rollout_seconds(obj, objects) if is_rollout(obj) else _flagger_seconds(obj)
-        workload = workload_of(obj)
+        workload, strategy = workload_of(obj), at(obj, "spec", "strategy")
         found.append(
             PlannedCanary(
                 name=f"{obj['kind']}/{at(obj, 'metadata', 'name')}",
                 workload=f"{workload.kind}/{workload.name}" if workload else "",
                 duration=timedelta(seconds=math.ceil(min(seconds, _MAX_SECONDS))),
+                has_steps=not is_rollout(obj) or bool(at(strategy, "canary", "steps") or at(strategy, "blueGreen")),
+                has_analysis=_rollout_has_analysis(strategy) if is_rollout(obj) else _flagger_has_analysis(obj),
+                skips_analysis=flagger_skips(obj),
+                active_service=str(at(strategy, "blueGreen", "activeService") or ""),
             )
         )
     return tuple(found)
+
+
+def unfollowed_canaries(objects: Sequence[Manifest]) -> tuple[str, ...]:
+    """Flagger's Canaries for a DaemonSet or a Service."""
+    of_flagger = (obj for obj in objects if str(obj.get("apiVersion")).startswith("flagger.app/"))
+    others = (obj for obj in of_flagger if obj.get("kind") == "Canary" and not is_canary(obj))
+    return tuple(dict.fromkeys(f"Canary/{at(obj, 'metadata', 'name')}" for obj in others))
+
+
+def _flagger_has_analysis(canary: Manifest) -> bool:
+    return bool(at(flagger_analysis(canary), "metrics") or flagger_webhooks(canary, "pre-rollout", "rollout"))
+
+
+def _rollout_has_analysis(strategy: Any) -> bool:
+    steps = _items(at(strategy, "canary", "steps"))
+    analyses = [at(each, "analysis") for each in (at(strategy, "canary"), *steps)]
+    analyses += [at(strategy, "blueGreen", name) for name in ("prePromotionAnalysis", "postPromotionAnalysis")]
+    # A dry run of all metrics never fails.
+    counted = (each for each in analyses if {"metricName": ".*"} not in _items(at(each, "dryRun")))
+    return any(counted) or any(at(step, "experiment", "analyses") for step in steps)
 
 
 def flagger_analysis(canary: Manifest) -> Any:

@@ -11,6 +11,7 @@ from typing import Any, Final
 from lockflight.api.environment_rules import DATA_CLASS_LABEL
 from lockflight.policy.live.facts import has_pods, is_test_hook, pod_specs, ref_of
 from lockflight.policy.plans.add_ons import in_further_namespaces, wildcard_role
+from lockflight.policy.plans.canaries import planned_canaries
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.hooks import (
     Objects,
@@ -139,6 +140,7 @@ def build_footprint(
         hooks=hooks_of(objects, objects),
         further_objects=frozenset(identity(obj) for *_, obj in in_further_namespaces(objects, target, ClusterScope())),
         wildcard_roles=frozenset(identity(obj) for obj in objects if wildcard_role(obj)),
+        canaries=planned_canaries(objects),
     )
 
 

@@ -10,7 +10,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.release import Release
 from lockflight.policy.plans.add_ons import further_resources, namespace_problem, wildcard_problem, wildcard_roles
-from lockflight.policy.plans.canaries import planned_canaries
+from lockflight.policy.plans.canaries import planned_canaries, unfollowed_canaries
 from lockflight.policy.plans.cluster_scoped import NAMESPACES, ClusterScope, belongs_to_lockflight, cluster_scoped
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.same_text import without_times
@@ -80,6 +80,7 @@ def component_plan(
         further_resources=further_resources(objects, namespace, cluster),
         wildcard_roles=wildcard_roles(objects),
         canaries=planned_canaries(objects),
+        unfollowed_canaries=unfollowed_canaries(objects),
     )
 
 

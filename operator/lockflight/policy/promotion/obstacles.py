@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
+from itertools import islice
 from typing import Final
 
 from lockflight.api import reasons
@@ -13,6 +14,7 @@ from lockflight.api.release import Obstacle, Release
 from lockflight.policy.approvals.evidence import evidence_status, required_evidence
 from lockflight.policy.gates import artifacts, evaluate, source
 from lockflight.policy.gates.bypass import skips
+from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import Plan, PlanProblem
@@ -85,6 +87,8 @@ def _permanent_problems(s: Snapshot, now: datetime) -> Iterator[tuple[str, str]]
     """Yield what only a new version can avoid, and images without a known digest."""
     if isinstance(s.plan, PlanProblem) and s.plan.final:
         yield reasons.BINDING, s.plan.message
+    if isinstance(s.plan, Plan) and s.effective is not None:
+        yield from ((reasons.BINDING, cause) for cause in islice(unsupported_canaries(s.plan, s.effective.spec), 1))
     if isinstance(s.plan, Plan):
         images = artifacts.evaluate(s, now)
         if images.reason in (reasons.IMAGE_NOT_PINNED, reasons.IMAGE_NOT_RESOLVED):

@@ -134,6 +134,14 @@ class PlannedCanary:
     """``Kind/name`` of the object with its pod template; empty if it has its own."""
     duration: timedelta
     """How long its pauses and analyses take, as far as the manifests say."""
+    has_steps: bool = False
+    """The new version gets its traffic in steps, or after a preview."""
+    has_analysis: bool = False
+    """It has metrics or tests that can abort it."""
+    skips_analysis: bool = False
+    """It tells Flagger to promote without either."""
+    active_service: str = ""
+    """The Service that a blue-green Rollout switches."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,6 +164,8 @@ class PlannedComponent:
     """What it uses of ``spec.target.wildcardRoles``."""
     canaries: tuple[PlannedCanary, ...] = ()
     """They follow from the manifests, so the plan's digest does not name them."""
+    unfollowed_canaries: tuple[str, ...] = ()
+    """``Canary/name`` of Flagger's Canaries for anything but a Deployment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,6 +231,7 @@ class Footprint:
     """``Kind/name`` of the roles with wildcards, and of the bindings to cluster-admin."""
     tool: Tool | None = None
     """The tool that applies it, without its repository; None for Helm."""
+    canaries: tuple[PlannedCanary, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

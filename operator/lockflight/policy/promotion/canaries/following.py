@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
-from fnmatch import fnmatchcase
 from typing import Final
 
 from lockflight.api.canaries import (
@@ -24,6 +23,7 @@ from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.live.canary_objects import API_VERSIONS, Manifest, at, is_canary, is_rollout, pod_images
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import Difference
+from lockflight.policy.plans.canary_problems import is_awaited
 from lockflight.policy.promotion.canaries import flagger, rollouts
 from lockflight.policy.promotion.canaries.progress import Goal, Progress, is_after
 from lockflight.policy.snapshot import Snapshot
@@ -35,13 +35,12 @@ _MAX_MESSAGE_LENGTH: Final = 1024
 def initial_canaries(s: Snapshot, plan: Plan) -> tuple[CanaryStatus, ...]:
     """The canaries before anything is applied, without those that the environment does not wait for."""
     spec = s.effective.spec if s.effective is not None else None
-    unawaited = (spec.helm.no_wait_for if spec and spec.helm else None) or ()
     workloads = {part.name: part.workloads for part in plan.parts}
     emergency = s.change is not None and is_emergency(s.change) and bool(spec and spec.change_control)
     found = []
     for index, component in enumerate(plan.components):
         for canary in component.canaries:
-            if any(fnmatchcase(canary.name, pattern) for pattern in unawaited):
+            if not is_awaited(canary.name, spec):
                 continue
             later = (c for c in plan.components[index:] if canary.workload in workloads.get(c.helm_release, ()))
             found.append(
@@ -52,6 +51,7 @@ def initial_canaries(s: Snapshot, plan: Plan) -> tuple[CanaryStatus, ...]:
                     role=_rules(spec).role or DEFAULT_ROLE,
                     planned_duration=format_duration(canary.duration) if canary.duration else None,
                     may_skip=True if emergency else None,
+                    skipped=True if canary.skips_analysis else None,
                 )
             )
     # A chart may render one canary differently for an upgrade.
