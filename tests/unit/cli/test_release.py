@@ -210,8 +210,9 @@ def test_the_release_is_created_without_an_operator() -> None:
 
 
 @pytest.mark.parametrize("waiting", [(), ("--wait",), ("--wait", "uat")])
-def test_a_chart_that_cannot_be_rendered_is_an_error(waiting: tuple[str, ...]) -> None:
-    unusable = OBSTACLES["conditions"][0] | {"reason": "ChartUnusable", "message": "uat: host is required"}
+@pytest.mark.parametrize("reason", ["ChartUnusable", "UnsupportedByTool"])
+def test_a_chart_that_cannot_be_deployed_is_an_error(waiting: tuple[str, ...], reason: str) -> None:
+    unusable = OBSTACLES["conditions"][0] | {"reason": reason, "message": "uat: host is required"}
     obstacle = {"environments": ["uat"], "gate": "Binding", "message": "host is required"}
     api = FakeApi()
     clock = Clock(lambda _: api.put(release("2.4.0", {"conditions": [unusable], "obstacles": [obstacle]})))

@@ -72,10 +72,14 @@ def test_a_tool_prunes_neither_definitions_nor_what_helm_would_keep(site, option
         (obj("Job", annotations={"argocd.argoproj.io/hook": "PreSync"}), "init container"),
         (obj("Job", spec={"ttlSecondsAfterFinished": 0}), "remove ttlSecondsAfterFinished"),
         (obj("Job", name=""), "set a name"),
+        (obj("ConfigMap", data={"a": "hunter2 \x85"}), "U+0085"),
+        (obj("Thing", spec=[{"\x7f": 1}]), "U+007F"),
+        (obj("Service", annotations={"a": "\uffff"}), "U+FFFF"),
     ],
 )
 def test_what_a_tool_cannot_deploy_comes_with_advice(refused, advice):
     fine = [obj("Secret", data={"filled-later": ""}), obj("Pod", annotations={"helm.sh/hook": "test"})]
+    fine += [obj("ConfigMap", data={"a": "\u2028\u2029\ufeff\x1b"}), obj("CustomResourceDefinition", spec="\x80")]
     assert unsupported_objects(fine, DeployerType.FLUX) == ""
     message = unsupported_objects([*fine, refused], DeployerType.FLUX)
     assert advice in message
@@ -168,6 +172,11 @@ def test_flux_is_not_resumed_before_it_has_the_artifact():
     lost = {"status": {"artifact": {"revision": OLD}, "conditions": ready("False", "OCIArtifactPullFailed")}}
     found = kustomization(lost, metadata={"annotations": {PIN_ANNOTATION: "none"}}, spec={"suspend": True})
     assert (found.problem(), found.pin(REQUEST)) == (None, Pending("OCIArtifactPullFailed: why"))
+
+
+def test_an_automatic_sync_of_the_digest_fails_without_its_retries():
+    state = {"phase": "Running", "retryCount": 1, "message": "invalid", "syncResult": {"revision": NEW}}
+    assert application(operation={"sync": {}}, status={"operationState": state}).pin(REQUEST) == Failed("invalid")
 
 
 def test_flux_may_apply_a_failed_artifact_until_it_has_pulled_the_one_before():

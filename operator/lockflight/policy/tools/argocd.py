@@ -98,6 +98,9 @@ class Application(FoundObjects):
         if annotation(self.obj, PIN_ANNOTATION) != request.token:
             return self._move_pin(request) or self._end_sync() or self._start_sync(request)
         phase = self._state.get("phase")
+        if phase == "Running" and self._state.get("retryCount") and self.applied == request.digest:
+            # An automatic sync has taken the place of ours, and would be repeated for minutes.
+            return Failed(self._messages())
         if self.obj.get("operation") or phase in ("Running", "Terminating"):
             return Pending(
                 self._messages() or ("it syncs" if phase else "it has not begun the sync: check that it runs")

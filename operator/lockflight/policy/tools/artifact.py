@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 import struct
 import tarfile
 import zlib
@@ -32,6 +33,9 @@ _MAX_BLOCK: Final = 65_535
 _SYNC_OPTIONS: Final = "argocd.argoproj.io/sync-options"
 _FLUX_APPLY: Final = "kustomize.toolkit.fluxcd.io/ssa"
 _MAX_NAMED: Final = 3
+_LOST_IN_APPLY: Final = re.compile("[\x7f-\x9f\ufffe\uffff]")
+"""Both tools send these characters unescaped, however the artifact has them. The API server reads such a request as
+YAML, so it turns U+0085 into a space, and refuses the others."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,6 +142,11 @@ def _causes(obj: Manifest, tool: str) -> Iterator[str]:
         yield f"{tool} cannot apply generateName, so set a name"
     elif obj.get("kind") == "Job" and at(obj, "spec", "ttlSecondsAfterFinished") is not None:
         yield f"{tool} would run it again whenever it was deleted, so remove ttlSecondsAfterFinished"
+    elif not is_definition(obj) and (lost := _LOST_IN_APPLY.search(json.dumps(obj, ensure_ascii=False))):
+        yield (
+            f"{tool} cannot apply the character U+{ord(lost[0]):04X} unchanged, so remove it, or put the text into "
+            "binaryData of a ConfigMap"
+        )
 
 
 def _some(names: Sequence[str]) -> str:

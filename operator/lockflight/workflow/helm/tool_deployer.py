@@ -97,7 +97,8 @@ class ToolDeployer:
         if problem is not None and not (problem.reason == reasons.TOOL_SUSPENDED and moves_back):
             raise ActionError(problem.message)
         new = await (self._upgrade(action) if isinstance(action, HelmJob) else self._rollback(action))
-        if cause := unsupported_objects(new.objects, tool.type):
+        # What the tool has applied before is not refused by rules that were added since.
+        if isinstance(action, HelmJob) and (cause := unsupported_objects(new.objects, tool.type)):
             msg = f"{tool.type.product} cannot deploy {cause}"
             raise ActionError(msg)
         kinds = await self._deps.helm.cluster_kinds(component.namespace)
