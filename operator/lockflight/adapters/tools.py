@@ -26,7 +26,6 @@ from lockflight.ports.operator import Clock
 from lockflight.ports.tools import ChartFacts, NewRevision
 
 _TOOLS: Final = {DeployerType.ARGO_CD: (argocd.KINDS, argocd.find), DeployerType.FLUX: (flux.KINDS, flux.find)}
-_OLDEST: Final = {DeployerType.ARGO_CD: "3.1", DeployerType.FLUX: "2.6"}
 _VERSION_KNOWN_FOR: Final = timedelta(hours=1)
 
 
@@ -133,7 +132,10 @@ class AnyTools:
             return _too_old(site)
         if not isinstance(refusal, RefusedError):
             raise refusal
-        advice = f"the platform team upgrades the chart lockflight-stack with spec.deployer of {site.environment}"
+        advice = (
+            f"the platform team upgrades the chart lockflight-stack with spec.deployer of {site.environment} in its "
+            "values, even if a baseline names the deployer"
+        )
         return PlanProblem(reasons.TOOL_UNREADABLE, f"{refusal}: {advice}")
 
     async def _argocd_is_recent(self, client: KubeClient, site: Site) -> bool:
@@ -169,9 +171,8 @@ async def _serves(client: KubeClient, api_version: str, kind: ToolKind) -> bool:
 
 def _too_old(site: Site) -> PlanProblem:
     tool = site.tool.type
-    message = (
-        f"{tool.product} is too old to deploy OCI artifacts for Lockflight: upgrade it to {_OLDEST[tool]} or later"
-    )
+    advice = f"upgrade it to {tool.oldest_version} or later"
+    message = f"{tool.product} is too old to deploy OCI artifacts for Lockflight: {advice}"
     return PlanProblem(reasons.TOOL_TOO_OLD, message)
 
 

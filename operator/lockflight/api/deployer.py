@@ -15,6 +15,8 @@ CONSENT_ANNOTATION: Final = f"{GROUP}/deploys"
 """On a tool's object: what Lockflight may deploy with it. See ``consent``."""
 PIN_ANNOTATION: Final = f"{GROUP}/pin"
 """Written by Lockflight on a tool's object: identifies its last request, or is ``NOT_PINNED``."""
+TOOL_NAMESPACE_ANNOTATION: Final = f"{GROUP}/tool-namespace"
+"""On a target Namespace: the namespace of the one account of a tool that the guard accepts."""
 NOT_PINNED: Final = "none"
 NO_ARTIFACT: Final = "sha256:" + "0" * 64
 """The digest in a tool's object that deploys nothing: no artifact has it."""
@@ -31,6 +33,11 @@ class DeployerType(StrEnum):
     def product(self) -> str:
         """Its name in messages."""
         return "Argo CD" if self is DeployerType.ARGO_CD else self.value
+
+    @property
+    def oldest_version(self) -> str:
+        """The first version of Argo CD or Flux that Lockflight can deploy with."""
+        return "3.1" if self is DeployerType.ARGO_CD else "2.6"
 
 
 DEFAULT_NAMESPACES: Final = {DeployerType.ARGO_CD: "argocd", DeployerType.FLUX: "flux-system"}

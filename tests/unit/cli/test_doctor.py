@@ -342,15 +342,45 @@ def test_saved_values_replace_no_file(cluster, doctor, tmp_path):
     assert yaml.safe_load(file.read_text()) == {"guard": {"platforms": ["KEDA"]}}
 
 
+def with_target(cluster):
+    cluster.paths["/apis"] = {"groups": [{"name": "lockflight.dev"}]}
+    labels = {"lockflight.dev/stack": "payments", "lockflight.dev/environment": "production"}
+    cluster.has("/api/v1/namespaces", "Namespace", {"metadata": {"name": "payments-production", "labels": labels}})
+
+
+def test_a_deployer_that_only_the_baseline_names_comes_with_the_values_for_the_chart(cluster, findings, monkeypatch):
+    monkeypatch.setattr("lockflight.cli.doctor.survey.probe_registries", lambda *_: [])
+    baseline = environment("rules", "Production", deployer={"type": "Flux", "repository": "oci://r.example/a"})
+    baseline["metadata"]["namespace"] = "lockflight-system"
+    cluster.put(baseline)
+    cluster.put(environment("production", "Production"))
+    with_target(cluster)
+    for name in ("kustomizations.kustomize", "ocirepositories.source"):
+        definition = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{name}.toolkit.fluxcd.io"
+        cluster.paths[definition] = {"spec": {"versions": [{"name": "v1", "served": True}]}}
+    cluster.denied.add("kustomizations")
+    assert 'deployer: {type: Flux, namespace: flux-system, repository: "oci://r.example/a"}' in findings()[0]
+
+
+@pytest.mark.parametrize(("pending", "is_reported"), [("True", False), ("False", True)])
+def test_the_rights_to_pin_are_reported_once_a_switch_is_done(cluster, findings, pending, is_reported):
+    condition = {"type": "ConfigurationPending", "status": pending, "reason": "Any", "message": ""}
+    status = {"conditions": [condition | {"lastTransitionTime": "2026-01-01T00:00:00Z"}]}
+    cluster.put(environment("production", "Production") | {"status": status})
+    with_target(cluster)
+    role = {"metadata": {"name": "lockflight-pin-payments-production", "namespace": "argocd"}, "rules": []}
+    cluster.has(f"{RBAC}/roles", "Role", role)
+    command = "kubectl -n argocd delete role,rolebinding,clusterrole,clusterrolebinding lockflight-pin-payments-prod"
+    assert (command in findings()[0]) == is_reported
+
+
 def test_what_keeps_argo_cd_from_deploying_is_found(cluster, findings, monkeypatch):
     probed = []
     monkeypatch.setattr("lockflight.cli.doctor.survey.probe_registries", lambda urls, _: probed.extend(urls) or [])
     deployer = {"type": "ArgoCD", "repository": "oci://artifacts.example/deployments"}
     cluster.put(environment("production", "Production", deployer=deployer))
     cluster.put(release("2.4.0"))
-    cluster.paths["/apis"] = {"groups": [{"name": "lockflight.dev"}]}
-    labels = {"lockflight.dev/stack": "payments", "lockflight.dev/environment": "production"}
-    cluster.has("/api/v1/namespaces", "Namespace", {"metadata": {"name": "payments-production", "labels": labels}})
+    with_target(cluster)
     assert "Argo CD is not installed" in findings()[0]
 
     schema = {}

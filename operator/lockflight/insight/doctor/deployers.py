@@ -2,7 +2,10 @@
 
 from collections.abc import Iterator
 
+from lockflight.api import reasons
+from lockflight.api.common import find
 from lockflight.api.deployer import DeployerType, tool_account
+from lockflight.api.environment import Environment
 from lockflight.insight.doctor.survey import Finding, Level, Survey, ToolTarget, first_few
 from lockflight.policy.terms.plan import PlanProblem, pin_user
 from lockflight.policy.tools import argocd, flux
@@ -10,6 +13,7 @@ from lockflight.policy.tools.objects import Site, at, describe, is_pinned
 
 IMPERSONATION = "application.sync.impersonation.enabled"
 _CHECK = "deployer"
+_PIN_ROLE = "lockflight-pin-"
 _UPGRADE_STACK = "apply the stack again, from the chart lockflight-stack with this spec.deployer"
 
 
@@ -20,6 +24,38 @@ def tools(survey: Survey) -> Iterator[Finding]:
     if survey.tool_targets and not findings:
         ready = (f"{target.namespace} ({target.tool.type.product})" for target in survey.tool_targets)
         yield Finding(_CHECK, Level.OK, f"ready to deploy: {first_few(ready)}")
+    yield from _unused_roles(survey)
+
+
+def _unused_roles(survey: Survey) -> Iterator[Finding]:
+    """The stack's chart keeps the rights to pin, because the promotion that switches the deployer needs them."""
+    in_use = {target.namespace: target.tool.namespace for target in survey.tool_targets}
+    for role in survey.rbac:
+        name, place = role["metadata"]["name"], role["metadata"].get("namespace")
+        target = name.removeprefix(_PIN_ROLE)
+        if role["kind"] != "Role" or target == name or in_use.get(target) == place:
+            continue
+        environment = _environment(survey, *survey.targets.get(target, ("", "")))
+        pending = find(environment.status.conditions, reasons.CONFIGURATION_PENDING) if environment else None
+        if pending is not None and pending.status == "False":
+            kinds = "role,rolebinding" if target in in_use else "role,rolebinding,clusterrole,clusterrolebinding"
+            message = f"{target} has switched to another deployer, so its rights to pin in {place} are no longer needed"
+            yield Finding(_CHECK, Level.WARNING, message, f"kubectl -n {place} delete {kinds} {name}")
+
+
+def _environment(survey: Survey, stack: str, name: str) -> Environment | None:
+    return next((e for e in survey.environments if (e.metadata.namespace, e.metadata.name) == (stack, name)), None)
+
+
+def _upgrade_stack(survey: Survey, target: ToolTarget) -> str:
+    environment, tool = _environment(survey, target.stack, target.environment), target.tool
+    if environment is None or environment.spec.deployer is not None:
+        return _UPGRADE_STACK
+    deployer = f'{{type: {tool.type.value}, namespace: {tool.namespace}, repository: "{tool.repository}"}}'
+    return (
+        f"only the baseline names the deployer, which the chart lockflight-stack cannot see: add deployer: {deployer} "
+        f"to the spec of environment {target.environment} in the values of stack {target.stack}, and apply it again"
+    )
 
 
 def _findings(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
@@ -29,8 +65,9 @@ def _findings(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
         yield Finding(_CHECK, Level.PROBLEM, message, "install it, or correct spec.deployer")
         return
     if not target.is_recent:
-        oldest = "3.1" if tool.type is DeployerType.ARGO_CD else "2.6"
-        yield Finding(_CHECK, Level.PROBLEM, f"{product} is too old", f"upgrade it to {oldest} or later")
+        yield Finding(
+            _CHECK, Level.PROBLEM, f"{product} is too old", f"upgrade it to {tool.type.oldest_version} or later"
+        )
         return
     if tool.type is DeployerType.ARGO_CD and at(target.settings, "data", IMPERSONATION) != "true":
         yield Finding(
@@ -40,8 +77,9 @@ def _findings(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
             f'give all other AppProjects destinationServiceAccounts, then set {IMPERSONATION}: "true" there',
         )
     if target.missing_rights:
-        yield Finding(_CHECK, Level.PROBLEM, f"rights are missing: {first_few(target.missing_rights)}", _UPGRADE_STACK)
-    yield from _account(target)
+        message = f"rights are missing: {first_few(target.missing_rights)}"
+        yield Finding(_CHECK, Level.PROBLEM, message, _upgrade_stack(survey, target))
+    yield from _account(survey, target)
     yield from _objects(survey, target)
 
 
@@ -55,7 +93,7 @@ def rights_needed(target: str, tool_type: DeployerType, tool_namespace: str) -> 
     yield account, {"verb": "patch", "group": "", "resource": "secrets", "namespace": target}
 
 
-def _account(target: ToolTarget) -> Iterator[Finding]:
+def _account(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
     account = tool_account(target.namespace)
     if target.tool.type is DeployerType.ARGO_CD:
         named = [
@@ -63,7 +101,7 @@ def _account(target: ToolTarget) -> Iterator[Finding]:
         ]
         if set(named) != {f"{target.tool.namespace}:{account}"}:
             message = f"AppProject {target.tool.namespace}/{account} is missing, or names another account"
-            yield Finding(_CHECK, Level.PROBLEM, message, _UPGRADE_STACK)
+            yield Finding(_CHECK, Level.PROBLEM, message, _upgrade_stack(survey, target))
     for kind, field in ((argocd.APPLICATION, "project"), (flux.KUSTOMIZATION, "serviceAccountName")):
         for obj in target.objects.get(kind, ()):
             if is_pinned(obj) and at(obj, "spec", field) != account:
@@ -73,7 +111,7 @@ def _account(target: ToolTarget) -> Iterator[Finding]:
 
 def _objects(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
     """For the components of the newest release. Without one, they are not known."""
-    find = argocd.find if target.tool.type is DeployerType.ARGO_CD else flux.find
+    find_objects = argocd.find if target.tool.type is DeployerType.ARGO_CD else flux.find
     newest = {
         release.spec.application: release
         for release in sorted(survey.releases, key=lambda release: release.metadata.creation_timestamp or survey.now)
@@ -82,7 +120,7 @@ def _objects(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
     for application, release in newest.items():
         for part in release.spec.parts():
             site = Site(target.stack, target.environment, target.namespace, part.helm_release(application), target.tool)
-            found = find(site, target.objects)
+            found = find_objects(site, target.objects)
             if problem := found if isinstance(found, PlanProblem) else found.problem():
                 yield Finding(_CHECK, Level.PROBLEM, problem.message)
     if not newest and not all(target.objects.values()):
