@@ -1197,42 +1197,7 @@ webhooks:
       port: 443
   failurePolicy: Ignore
   matchConditions:
-  - expression: |-
-      (object.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) != (
-        !(oldObject.metadata.?labels[?'lockflight.dev/tier'].orValue('') in ['UAT', 'Production'])
-            || sets.equivalent(
-              (
-                ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])
-                + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\n').filter(l, l != '')).map(l, 'writer=' + l)
-              ), (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k]) + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\n').filter(l, l != '')).map(l, 'writer=' + l))
-            )
-            || size((oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue(''))) > 8192
-          ? (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue(''))
-        : (
-            (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) == '' ? ''
-            : (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) + '\n'
-          )
-          + (
-            [(request.userInfo.?username.orValue('')).replace('\n', ' ').replace('\t', ' ')]
-            + (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k]) + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\n').filter(l, l != '')).map(l, 'writer=' + l)).filter(m,
-              !(
-                m in (
-                  ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k])
-                  + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\n').filter(l, l != '')).map(l, 'writer=' + l)
-                )
-              )
-            ).map(m, '-' + m)
-            + (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k]) + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\n').filter(l, l != '')).map(l, 'writer=' + l)).filter(m,
-              !(
-                m in (
-                  ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])
-                  + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\n').filter(l, l != '')).map(l, 'writer=' + l)
-                )
-              )
-            ).map(m, '+' + m)
-          ).join('\t')
-      )
-      && (request.userInfo.?username.orValue('')) != 'system:serviceaccount:lockflight-system:lockflight'
+  - expression: "(object.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) != (\n  !(oldObject.metadata.?labels[?'lockflight.dev/tier'].orValue('') in ['UAT', 'Production'])\n      || sets.equivalent(\n        (\n          ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])\n          + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l)\n          + ['lockflight.dev/tool-namespace'].filter(k, k in oldObject.metadata.?annotations.orValue({})).map(k,\n            k + '='\n            + oldObject.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') \n          )\n        ), (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k]) + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l) + ['lockflight.dev/tool-namespace'].filter(k, k in object.metadata.?annotations.orValue({})).map(k, k + '=' + object.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') ))\n      )\n      || size((oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue(''))) > 8192\n    ? (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue(''))\n  : (\n      (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) == '' ? ''\n      : (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) + '\\n'\n    )\n    + (\n      [(request.userInfo.?username.orValue('')).replace('\\n', ' ').replace('\\t', ' ')]\n      + (\n        ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])\n        + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l)\n        + ['lockflight.dev/tool-namespace'].filter(k, k in oldObject.metadata.?annotations.orValue({})).map(k,\n          k + '='\n          + oldObject.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') \n        )\n      ).filter(m, !(m in (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k]) + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l) + ['lockflight.dev/tool-namespace'].filter(k, k in object.metadata.?annotations.orValue({})).map(k, k + '=' + object.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') )))).map(m, '-' + m)\n      + (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k]) + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l) + ['lockflight.dev/tool-namespace'].filter(k, k in object.metadata.?annotations.orValue({})).map(k, k + '=' + object.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') )).filter(m,\n        !(\n          m in (\n            ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])\n            + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l)\n            + ['lockflight.dev/tool-namespace'].filter(k, k in oldObject.metadata.?annotations.orValue({})).map(k,\n              k + '='\n              + oldObject.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') \n            )\n          )\n        )\n      ).map(m, '+' + m)\n    ).join('\\t')\n)\n&& (request.userInfo.?username.orValue('')) != 'system:serviceaccount:lockflight-system:lockflight'"
     name: stamp-needed
   matchPolicy: Equivalent
   name: stamp-guard-changes.lockflight.dev

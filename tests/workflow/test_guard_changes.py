@@ -54,6 +54,15 @@ async def test_a_temporary_writer_is_recorded_with_the_person_who_added_it(fake:
     assert fake.cluster.namespaces[NAME].guard_changed == ""
 
 
+async def test_another_namespace_for_the_tools_account_is_recorded_but_not_its_removal(fake: FakeWorld) -> None:
+    for annotations in ({"lockflight.dev/tool-namespace": "mine"}, {}):
+        found = TargetNamespace(NAME, LABELS, settings=guard_settings(LABELS, annotations))
+        fake.process.store.put_namespace(found)
+        await unauthorized.reconcile_guard_changes(fake.process.deps, NAME)
+        await fake.settle()
+    assert await findings(fake) == [(None, "the guard was changed: now lockflight.dev/tool-namespace=mine")]
+
+
 async def test_a_change_is_recorded_once_when_another_follows_at_once(
     fake: FakeWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:

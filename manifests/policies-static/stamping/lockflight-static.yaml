@@ -33,7 +33,7 @@ spec:
   - patchType: JSONPatch
     jsonPatch:
       expression: |-
-        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:4ca80c7506327bccacde914db76e39dec99143b54905f9ebe70e26c628e998a4'}}]
+        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:bb14b51549ae3c10e322926e82852fb8fbf5baf9370b4cf749e0eb97454a5803'}}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:96b079883cc98dd84022b734e3f847514c85cb010893a34680bb41c6535c520d '
+      'sha256:4c82c77ed73775a03a5ea854678a5be6ef4506f4eb55fb5f02983f5afea2a80c '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -5,7 +5,7 @@ from typing import Any
 
 from lockflight.admission.manifest import OPERATOR, Check, Match, literal, validating
 from lockflight.admission.writers import ROOT_TOKEN
-from lockflight.api.common import GROUP
+from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION as TOOL_NAMESPACE_ANNOTATION
 from lockflight.api.deployer import tool_account
 from lockflight.api.tickets import CONNECTOR_ACCOUNT
 
@@ -41,8 +41,6 @@ CLEANS_UP = (
 
 TOOL_ACCOUNT = tool_account("")
 """How the names of the service accounts begin that Argo CD and Flux impersonate. The target namespace follows."""
-TOOL_NAMESPACE_ANNOTATION = f"{GROUP}/tool-namespace"
-"""On a target Namespace: the namespace of the one such account that the guard accepts."""
 IS_TOOL = f"{USER}.matches('^system:serviceaccount:[^:]+:{TOOL_ACCOUNT}')"
 """CEL: whether the requester has the name of such an account."""
 

@@ -29,6 +29,7 @@ from lockflight.api.common import (
     STACK_LABEL,
     TIER_LABEL,
 )
+from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
 from lockflight.policy.backup.orders import BACKUP_ANSWER, RESTORE_ANSWER
 
 _NAMESPACES = Match(["namespaces", "namespaces/*"], ["CREATE", "UPDATE"], group="")
@@ -180,9 +181,12 @@ def _marks(namespace: str) -> str:
     """CEL: the labels that bind a Namespace and the writers allowed in it, as a list of ``name=value``."""
     labels = f"[{', '.join(map(literal, GUARD_LABELS))}]"
     object_labels = f"{namespace}.metadata.?labels.orValue({{}})"
+    annotations = f"{namespace}.metadata.?annotations.orValue({{}})"
     return (
         f"{labels}.filter(k, k in {object_labels}).map(k, k + '=' + {object_labels}[k]) + "
-        f"({annotation_lines(f'{namespace}.metadata.?annotations.orValue({{}})')}).map(l, 'writer=' + l)"
+        f"({annotation_lines(annotations)}).map(l, 'writer=' + l) + "
+        f"[{literal(TOOL_NAMESPACE_ANNOTATION)}].filter(k, k in {annotations})"
+        f".map(k, k + '=' + {annotations}[k].replace('\\n', ' ').replace('\\t', ' '))"
     )
 
 

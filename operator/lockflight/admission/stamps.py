@@ -26,6 +26,7 @@ from lockflight.api.common import (
     TIER_LABEL,
 )
 from lockflight.api.deployer import tool_account
+from lockflight.policy.access.guard import tool_settings
 from lockflight.policy.terms.persons import Kind, Persons
 
 Patch = list[dict[str, Any]]
@@ -190,7 +191,11 @@ def _mark(request: Request, installation: Installation) -> Patch:
 def _guard_of(namespace: Object | None) -> list[str]:
     labels = _at(namespace, "metadata", "labels", default={})
     writers = filter(None, _annotation(namespace, GUARD_WRITERS_ANNOTATION).split("\n"))
-    return [f"{name}={labels[name]}" for name in GUARD_LABELS if name in labels] + [f"writer={w}" for w in writers]
+    return [
+        *(f"{name}={labels[name]}" for name in GUARD_LABELS if name in labels),
+        *(f"writer={writer}" for writer in writers),
+        *tool_settings(_at(namespace, "metadata", "annotations", default={})),
+    ]
 
 
 def _guard_changes(request: Request, installation: Installation) -> Patch:

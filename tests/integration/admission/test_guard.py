@@ -289,6 +289,17 @@ def test_guard_changes_stay_on_the_namespace_until_recorded(world: World) -> Non
     assert CHANGED not in got(world, path)["metadata"]["annotations"]
 
 
+def test_the_namespace_of_the_tools_account_is_part_of_the_guard(world: World) -> None:
+    path, key = f"/api/v1/namespaces/{TARGET}", "lockflight.dev/tool-namespace"
+    annotate(world, "operator", {CHANGED: None})
+    before = got(world, path)["metadata"]["annotations"].get(key)
+    annotate(world, "super", {key: "mine"})
+    annotate(world, "super", {key: before})
+    recorded = got(world, path)["metadata"]["annotations"].get(CHANGED, "")
+    annotate(world, "operator", {CHANGED: None})
+    assert f"\t+{key}=mine" in recorded
+
+
 def test_token_secrets_of_charts_work(world: World) -> None:
     user, path = f"lockflight:deployer:{TARGET}", f"/api/v1/namespaces/{TARGET}/secrets"
     world.send("admin", "POST", path, token_secret(), as_user=user, again=True)

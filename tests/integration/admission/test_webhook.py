@@ -170,6 +170,7 @@ def about_namespaces(world: World) -> Requests:
         "deploy over it": partial(send, "admin", "PATCH", marked, data, as_user=DEPLOYER),
         "deploy": partial(send, "admin", "POST", CONFIGMAPS, configmap(), as_user=DEPLOYER),
         "writers": partial(send, "super", "PATCH", NAMESPACE, annotated({WRITERS: "user:x create pods\n"})),
+        "tool": partial(send, "super", "PATCH", NAMESPACE, annotated({"lockflight.dev/tool-namespace": "mine"})),
         "audit only": partial(send, "super", "PATCH", closed, audit),
         "forged change": partial(send, "super", "PATCH", closed, annotated({CHANGED: "alice"})),
         "forged change elsewhere": partial(

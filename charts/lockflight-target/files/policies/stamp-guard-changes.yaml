@@ -33,10 +33,16 @@ spec:
     expression: |-
       ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])
       + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\n').filter(l, l != '')).map(l, 'writer=' + l)
+      + ['lockflight.dev/tool-namespace'].filter(k, k in oldObject.metadata.?annotations.orValue({})).map(k,
+        k + '=' + oldObject.metadata.?annotations.orValue({})[k].replace('\n', ' ').replace('\t', ' ')
+      )
   - name: becomes
     expression: |-
       ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k])
       + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\n').filter(l, l != '')).map(l, 'writer=' + l)
+      + ['lockflight.dev/tool-namespace'].filter(k, k in object.metadata.?annotations.orValue({})).map(k,
+        k + '=' + object.metadata.?annotations.orValue({})[k].replace('\n', ' ').replace('\t', ' ')
+      )
   - name: guarded
     expression: |-
       oldObject.metadata.?labels[?'lockflight.dev/tier'].orValue('') in ['UAT', 'Production']

@@ -17,6 +17,7 @@ from lockflight.api.common import (
     TIER_LABEL,
     Tier,
 )
+from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,6 +72,8 @@ class TargetNamespace:
 
 _LABELS: Final = (STACK_LABEL, ENVIRONMENT_LABEL, TIER_LABEL, GUARD_LABEL)
 _WRITER: Final = "writer"
+_PERMISSIONS: Final = (_WRITER, GUARD_LABEL, TOOL_NAMESPACE_ANNOTATION)
+"""Settings whose removal tightens the guard."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,9 +87,7 @@ class GuardChange:
     @property
     def loosens(self) -> bool:
         """Whether more users can write there, or the namespace is bound to another environment."""
-        other_settings = [
-            setting for setting in self.removed if not setting.startswith((f"{_WRITER}=", f"{GUARD_LABEL}="))
-        ]
+        other_settings = [setting for setting in self.removed if setting.partition("=")[0] not in _PERMISSIONS]
         return bool(other_settings or self.added)
 
     def previous_value(self, label: str) -> str:
@@ -107,7 +108,13 @@ def guard_settings(labels: Mapping[str, str], annotations: Mapping[str, str]) ->
     """The labels that bind a namespace and the users who may write there, as in the admission policies."""
     writers = annotations.get(GUARD_WRITERS_ANNOTATION, "").split("\n")
     settings = {f"{label}={labels[label]}" for label in _LABELS if label in labels}
-    return frozenset(settings | {f"{_WRITER}={line}" for line in writers if line})
+    return frozenset(settings | {f"{_WRITER}={line}" for line in writers if line} | set(tool_settings(annotations)))
+
+
+def tool_settings(annotations: Mapping[str, str]) -> list[str]:
+    """The setting that lets the account of Argo CD or Flux write, if there is one, as a field of one line."""
+    value = annotations.get(TOOL_NAMESPACE_ANNOTATION)
+    return [] if value is None else [f"{TOOL_NAMESPACE_ANNOTATION}={value}".replace("\n", " ").replace("\t", " ")]
 
 
 def recorded_guard_changes(text: str) -> Iterator[GuardChange]:
