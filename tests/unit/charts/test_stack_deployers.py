@@ -1,12 +1,16 @@
 """``lockflight stack init --deployer`` and ``stack tool-objects``."""
 
+import re
 from pathlib import Path
 
 import pytest
 import yaml
 from click.testing import CliRunner
 
+from lockflight.api.deployer import DEFAULT_NAMESPACES, Tool
 from lockflight.cli.stack import stack
+from lockflight.insight.deployers.objects import Placement, tool_objects
+from tests.documents import ROOT
 
 from .helm import find
 from .test_stack_rights import run, saved
@@ -45,6 +49,16 @@ def test_objects_for_a_new_component_follow_the_deployer_of_the_cluster(tmp_path
     assert kustomization["spec"]["sourceRef"]["name"] == source["metadata"]["name"]
     assert (kustomization["spec"]["suspend"], len(kustomization["metadata"]["name"])) == (True, 63)
     assert "neither Argo CD nor Flux" in CliRunner().invoke(stack, [*command, "--cluster=eu"]).stderr
+
+
+def test_the_examples_of_the_reference_are_what_the_command_prints() -> None:
+    """Git can apply those again after a pin."""
+    page = (ROOT / "docs/deployers.md").read_text(encoding="utf-8")
+    shown = [obj for text in re.findall(r"```yaml\n(.*?)```", page, re.DOTALL) for obj in yaml.safe_load_all(text)]
+    placement = Placement("retail", "production", "shop", "shop-production", "shop-web")
+    for deployer, namespace in DEFAULT_NAMESPACES.items():
+        for obj in tool_objects(Tool(deployer, namespace, "oci://registry.example.com/deployments"), placement):
+            assert obj in shown
 
 
 @pytest.mark.parametrize(
