@@ -41,7 +41,7 @@ def plan_attachment(change: ChangeRequest, key: str) -> Attachment:
     """All that an approval is about, with the whole difference."""
     lines = [change.spec.title, "", *_facts(change), "", f"Reason: {change.spec.reason}", "", *_rollback_plan(change)]
     for plan in change.status.plans:
-        lines += ["", f"Difference in {plan.environment} (plan {plan.digest})", *_difference(plan)]
+        lines += ["", plan_line(plan.environment, plan.digest), f"Difference in {plan.environment}", *_difference(plan)]
     return Attachment(plan_name(key), "text/plain", "\n".join([*lines, ""]).encode(errors="replace"))
 
 
@@ -62,12 +62,17 @@ def plan_name(key: str) -> str:
     return f"{key}-plan.txt"
 
 
+def plan_line(environment: str, digest: str) -> str:
+    """The same in the attachment and in the comment on a deployment, so that people can compare the two."""
+    return f"Plan for {environment}: {digest}"
+
+
 def _facts(change: ChangeRequest) -> Iterator[str]:
     meta, spec, status = change.metadata, change.spec, change.status
     impact, incident, override = spec.impact, spec.incident, spec.freeze_override
     facts = (
         ("Change", f"{meta.namespace}/{meta.name}, generation {meta.generation}"),
-        ("Plan", status.plan_digest),
+        ("Digest of the change", status.plan_digest),
         ("Type", "Unauthorized" if spec.unauthorized else spec.type.value),
         ("Removes" if spec.removes else "Subject", status.subject),
         ("Activity", spec.activity and spec.activity.description),

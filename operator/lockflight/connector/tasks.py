@@ -11,6 +11,7 @@ from lockflight.api.changerequest import BEGUN, ChangePhase, ChangeRequest, Use
 from lockflight.api.common import ChangeType, find
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.tickets import TicketRecord, TicketStage
+from lockflight.connector.content import plan_line
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.terms.verdicts import format_utc
@@ -157,34 +158,44 @@ def _reports(change: ChangeRequest, record: TicketRecord, deployments: Mapping[s
 
 
 def _deployment_reports(key: str, use: Use, deployment: Deployment | None) -> Iterator[Report]:
-    action = deployment.action if deployment else Action.DEPLOY
+    action = deployment.action if deployment else Action.ROLLBACK if use.rollback else Action.DEPLOY
     noun = {Action.DEPLOY: "Deployment", Action.ROLLBACK: "Rollback", Action.REMOVE: "Removal"}[action]
     subject = f"{noun} in {use.environment}" + (f" (release {deployment.release})" if deployment else "")
-    yield Report(
-        key, f"start-{use.promotion_uid}", f"{subject} started at {format_utc(use.at)}.\nPlan: {use.plan_digest}"
-    )
-    phase = deployment.phase if deployment else Phase.SUCCEEDED if use.finished else None
+    started = f"{subject} started at {format_utc(use.at)}.\n{plan_line(use.environment, use.plan_digest)}"
+    yield Report(key, f"start-{use.promotion_uid}", started)
+    recorded = Phase.REJECTED if use.rejected else Phase.SUCCEEDED if use.finished else None
+    phase = deployment.phase if deployment else recorded
     if phase is not None and phase.final:
         result = {Phase.SUCCEEDED: "succeeded", Phase.ROLLED_BACK: "failed and was rolled back", Phase.FAILED: "failed"}
         text = f"{subject} {result.get(phase, f'ended as {phase.value}')}.\n{deployment.message if deployment else ''}"
         yield Report(key, f"result-{use.promotion_uid}", text.strip())
-    if deployment and deployment.failed_later:
-        yield Report(key, f"watch-{use.promotion_uid}", f"{subject} failed while its metrics were watched.")
+    if afterwards := list(_afterwards(subject, use, deployment)):
+        yield Report(key, f"watch-{use.promotion_uid}", "\n".join(afterwards))
+
+
+def _afterwards(subject: str, use: Use, deployment: Deployment | None) -> Iterator[str]:
+    if use.unhealthy or (deployment and deployment.failed_later):
+        yield f"{subject} failed while its metrics were watched."
+    if use.unwatched:
+        yield f"{subject}: its watch period has no result, because values were missing."
+    if use.rolled_back_by:
+        yield f"{subject}: promotion {use.rolled_back_by} was started under another change to roll it back."
 
 
 def _outcome(change: ChangeRequest, deployments: Mapping[str, Deployment]) -> ReviewOutcome:
     """What the deployments say, until people have reviewed the change."""
     uses = change.status.used_by
     known = [deployments[use.promotion_uid] for use in uses if use.promotion_uid in deployments]
-    if any(each.action is Action.ROLLBACK and each.phase is Phase.SUCCEEDED for each in known):
+    rollbacks = [each for each in known if each.action is Action.ROLLBACK]
+    if any(each.phase is Phase.SUCCEEDED for each in rollbacks) or any(use.rollback and use.finished for use in uses):
         return ReviewOutcome.BACKED_OUT
-    if any(each.failed_later or each.action is Action.ROLLBACK for each in known):
+    if rollbacks or any(each.failed_later for each in known) or any(use.failed_later or use.rollback for use in uses):
         return ReviewOutcome.FAILED
     if uses and not set(change.spec.environments) <= {
         use.environment.rpartition("/")[2] for use in uses if use.finished
     }:
         return ReviewOutcome.FAILED
-    return ReviewOutcome.SUCCESSFUL
+    return ReviewOutcome.WITH_ISSUES if any(use.unwatched for use in uses) else ReviewOutcome.SUCCESSFUL
 
 
 def _last_report(change: ChangeRequest, record: TicketRecord) -> Report:
