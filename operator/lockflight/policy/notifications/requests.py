@@ -122,14 +122,15 @@ def _about_change(
     return (
         plain(text),
         _missing(request, "approval") + (f" (CAB meeting {meeting.name})" if meeting else ""),
-        *_ticket(change),
+        *ticket_link(change),
         *_replaced(describe_replacements(change, stack=stack)),
         *_obstacles(change),
         *brought,
     )
 
 
-def _ticket(change: ChangeRequest) -> Iterator[str]:
+def ticket_link(change: ChangeRequest) -> Iterator[str]:
+    """The line with the number and the address of its ticket, if it has one."""
     use = change.status.change_system
     if use is not None and use.ticket is not None:
         yield plain(f"Ticket {use.ticket} in {use.name} {use.url or ''}", _MAX_LINE)

@@ -37,7 +37,7 @@ from lockflight.policy.notifications.outbox import (
     next_message,
 )
 from lockflight.policy.notifications.payloads import Post
-from lockflight.policy.notifications.requests import REVIEW_REQUESTED, environments_of
+from lockflight.policy.notifications.requests import REVIEW_REQUESTED, environments_of, ticket_link
 from lockflight.policy.notifications.threads import with_thread
 from lockflight.ports.audit import ChainStore, Span
 from lockflight.ports.errors import BusyError, PartlyDeliveredError, PortError
@@ -281,13 +281,18 @@ class Delivery:
             if any(c.metadata.uid == subject.uid and repeats_alert(c, index, changes) for c in changes):
                 return None
         item = news_item(record)
-        if item is None or item.news is not News.FAILED:
+        if item is None or item.news not in (News.DEPLOYED, News.FAILED):
             return item
-        # The store has no test results of finished promotions.
-        promotion = await self.deps.hub.get(Promotion.__name__, subject.namespace, subject.name)
-        if isinstance(promotion, Promotion) and promotion.metadata.uid == subject.uid:
-            return news_item(record, promotion)
-        return item
+        if item.news is News.FAILED:
+            # The store has no test results of finished promotions.
+            promotion = await self.deps.hub.get(Promotion.__name__, subject.namespace, subject.name)
+            if isinstance(promotion, Promotion) and promotion.metadata.uid == subject.uid:
+                item = news_item(record, promotion) or item
+        namespace, _, name = str(record.facts.get("changeName", "")).rpartition("/")
+        change = self.deps.store.get(ChangeRequest, namespace or subject.namespace, name)
+        if change is None or all(use.promotion_uid != subject.uid for use in change.status.used_by):
+            return item
+        return replace(item, details=(*item.details, *ticket_link(change)))
 
     def _without_stale(
         self, notifier: Notifier, unreported: Unreported, state: NotifierStatus, now: datetime
