@@ -127,6 +127,13 @@ def metrics(registry: CollectorRegistry) -> Groups:
         yield f"metric {collector._name}{suffix}", (f"type:{collector._type}", *collector._labelnames)
 
 
+def collected_metrics(families: Iterable[Any]) -> Groups:
+    """Metrics that are computed when they are scraped."""
+    for family in families:
+        suffix = "_total" if family.type == "counter" else ""
+        yield f"metric {family.name}{suffix}", (f"type:{family.type}", *family._labelnames)
+
+
 def routes(root: Path, pages: Iterable[tuple[str, str, str]]) -> Groups:
     """The web pages, and the routes that the servers add themselves, which cannot be listed without starting them."""
     package = root / "operator/lockflight"

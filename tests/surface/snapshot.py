@@ -9,6 +9,7 @@ from lockflight.adapters.metrics import PrometheusMetrics
 from lockflight.cli import commands
 from lockflight.cli.main import cli
 from lockflight.cli.old_forms import OLD_FORMS, Pattern
+from lockflight.connector.main import metric_families
 from lockflight.web.pages import PAGES
 from tests.documents import ROOT
 from tests.surface import declared, outputs
@@ -66,6 +67,7 @@ def current() -> Surface:
             declared.crds(ROOT),
             declared.chart_values(ROOT),
             declared.metrics(PrometheusMetrics().registry),
+            declared.collected_metrics(metric_families({}, is_leader=True)),
             declared.routes(ROOT, PAGES),
             declared.environment_variables(ROOT),
             declared.python_names(modules),

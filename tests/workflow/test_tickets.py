@@ -21,6 +21,8 @@ from lockflight.policy.notifications.requests import change_requests
 from lockflight.workflow.live.unauthorized import record_findings
 from tests.workflow import test_activity, test_bulk, test_forecast, test_governance, test_waves
 from tests.workflow.hubs import backed_up_hub
+from tests.workflow.test_figures import gauges
+from tests.workflow.test_notifications import notifier
 from tests.workflow.tickets import CONTROL, READY, TICKETED, URL, Connector, waiting_for_ticket
 from tests.workflow.world import PRODUCTION, ROOT, FakeWorld
 
@@ -486,3 +488,26 @@ async def test_the_population_matches_deployments_with_tickets(fake: FakeWorld) 
     assert (headers[-1], [row[-1] for row in rows]) == ("Ticket", ["CHG1"] * 3)
     assert rows[0][headers.index("Approved by")] == "alice (cab, relayed from the ticket)"
     assert [r.spec.facts["event"] for r in fake.records(AuditAction.TICKET_UPDATED)] == ["Opened", "Approved"] * 4
+
+
+async def test_news_about_a_deployment_links_to_its_ticket(fake: FakeWorld) -> None:
+    post = await notifier(fake, news=["Deployed"])
+    connector = await waiting_for_ticket(fake)
+    await connector.approve()
+    await connector.answer()
+    await post.later(seconds=1)
+    await post.later(seconds=61)
+    ((_, sent),) = fake.notify.posts
+    assert f"Ticket CHG1 in snow {URL}/change/CHG1".encode() in sent.body
+
+
+async def test_a_gauge_says_whether_tickets_are_read_even_if_the_connector_is_gone(fake: FakeWorld) -> None:
+    connector = Connector(fake)
+    await connector.install()
+    assert (await gauges(fake))["change_system_connected"] == [(1, {"system": "snow"})]
+    await connector.report("the login was refused")
+    assert (await gauges(fake))["change_system_connected"] == [(0, {"system": "snow"})]
+    await connector.report()
+    await fake.advance(minutes=1)
+    await fake.advance(minutes=2)
+    assert (await gauges(fake))["change_system_connected"] == [(0, {"system": "snow"})]

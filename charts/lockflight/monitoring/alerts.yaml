@@ -84,6 +84,13 @@ groups:
     annotations:
       summary: The credentials for cluster {{ $labels.cluster }} expire soon, and have not been renewed.
       runbook_url: runbook:LockflightClusterCredentialsExpire
+  - alert: LockflightChangeSystemUnreachable
+    expr: min by (system) (lockflight_change_system_connected) == 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The tickets in change system {{ $labels.system }} cannot be read, so changes that need one do not start.
+      runbook_url: runbook:LockflightChangeSystemUnreachable
   - alert: LockflightDebtOverdue
     expr: max by (stack) (lockflight_debts_overdue) > 0
     for: 1h

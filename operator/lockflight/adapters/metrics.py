@@ -87,6 +87,7 @@ class PrometheusMetrics:
             "cluster_credentials_remaining_seconds", "Time until the credentials of a connection expire.", "cluster"
         )
         self._gauge("cluster_credentials_lifetime_seconds", "Time for which they were issued.", "cluster")
+        self._gauge("change_system_connected", "1 while the connector answers and can read its tickets.", "system")
         self._gauge("deployments", "Deployments to production that began in the window.", *labels, "window")
         self._gauge("change_failure_ratio", "Share of them that failed or were rolled back.", *labels, "window")
         self._gauge("rework_ratio", "Share of them that were hotfixes or emergencies.", *labels, "window")

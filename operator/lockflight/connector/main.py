@@ -157,18 +157,23 @@ class Connector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         """All metrics of the connector."""
-        yield GaugeMetricFamily("lockflight_connector_leader", "1 for the process that works.", self._leader.leading)
-        labels = ["system"]
-        requests = CounterMetricFamily("lockflight_connector_requests", "Requests to the change system.", labels=labels)
-        failing = GaugeMetricFamily("lockflight_connector_problem", "1 while no ticket can be read.", labels=labels)
-        tickets = GaugeMetricFamily("lockflight_connector_open_tickets", "Tickets that are read.", labels=labels)
-        retried = GaugeMetricFamily("lockflight_connector_failing_tasks", "Writes that are tried again.", labels=labels)
-        for name, worker in self._workers.items():
-            requests.add_metric([name], worker.requests)
-            failing.add_metric([name], worker.problem is not None)
-            tickets.add_metric([name], worker.open_tickets)
-            retried.add_metric([name], worker.failing_tasks)
-        yield from (requests, failing, tickets, retried)
+        return metric_families(self._workers, is_leader=self._leader.leading)
+
+
+def metric_families(workers: Mapping[str, Worker], *, is_leader: bool) -> Iterator[Metric]:
+    """The metrics of a process whose ``workers`` are by the name of their ChangeSystem."""
+    yield GaugeMetricFamily("lockflight_connector_leader", "1 for the process that works.", is_leader)
+    labels = ["system"]
+    requests = CounterMetricFamily("lockflight_connector_requests", "Requests to the change system.", labels=labels)
+    failing = GaugeMetricFamily("lockflight_connector_problem", "1 while no ticket can be read.", labels=labels)
+    tickets = GaugeMetricFamily("lockflight_connector_open_tickets", "Tickets that are read.", labels=labels)
+    retried = GaugeMetricFamily("lockflight_connector_failing_tasks", "Writes that are tried again.", labels=labels)
+    for name, worker in workers.items():
+        requests.add_metric([name], worker.requests)
+        failing.add_metric([name], worker.problem is not None)
+        tickets.add_metric([name], worker.open_tickets)
+        retried.add_metric([name], worker.failing_tasks)
+    yield from (requests, failing, tickets, retried)
 
 
 async def _run(settings: ConnectorSettings) -> None:

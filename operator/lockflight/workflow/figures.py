@@ -11,6 +11,7 @@ import structlog
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
@@ -56,6 +57,7 @@ class Figures:
         deps.metrics.gauges("freeze_window_active", self._freezes())
         deps.metrics.gauges("changed_outside", self._changed())
         deps.metrics.gauges("drifted_fields", self._drifted())
+        deps.metrics.gauges("change_system_connected", self._change_systems())
         self._set_credentials(now)
         pending, oldest, overdue = Rows(), Rows(), Rows()
         for stack in sorted(stacks(deps)):
@@ -119,6 +121,14 @@ class Figures:
                     lifetimes.append(((expires - issued).total_seconds(), labels))
         self.deps.metrics.gauges("cluster_credentials_remaining_seconds", remaining)
         self.deps.metrics.gauges("cluster_credentials_lifetime_seconds", lifetimes)
+
+    def _change_systems(self) -> Rows:
+        """From the condition Connected, because a connector that does not run has no metrics of its own."""
+        return [
+            (float(connected.status == "True"), {"system": system.metadata.name})
+            for system in self.deps.store.list(ChangeSystem, self.deps.options.root_namespace)
+            if (connected := find(system.status.conditions, reasons.CONNECTED)) is not None
+        ]
 
     def _freezes(self) -> Rows:
         return [
