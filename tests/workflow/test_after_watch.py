@@ -207,3 +207,15 @@ async def test_a_rollback_that_cannot_be_created_is_left_to_people(world):
     assert await world.running("integration") == {"app": "1.1.0"}
     assert not (await world.status("Promotion", promotion))["inUse"]
     assert [item.title.rpartition(": ")[2] for item in world.news()] == ["rolling back", "a person has to decide"]
+
+
+async def test_people_are_told_if_a_gate_denies_the_rollback(world):
+    await world.upgrade("integration", WATCH)
+    await world.delete("Promotion", "payments-1.0.0-integration")
+    await world.edit("Environment", "integration", hold={"reason": "incident"})
+    world.prometheus.report(0.2)
+    await world.minutes(1)
+    await world.delete("Release", "payments-1.0.0")
+    await world.release("1.0.0")
+    await world.settle()
+    assert "has ended as Rejected (NeverVerifiedInEnvironment)" in world.news()[-1].details[0]

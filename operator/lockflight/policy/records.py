@@ -140,6 +140,16 @@ def watch_entry(promotion: Promotion, watch: WatchStatus) -> AuditEntry:
     return AuditEntry(AuditAction.MEASURED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
 
 
+def blocked_rollback_entry(promotion: Promotion, rollback: Promotion, phase: Phase, reason: str) -> AuditEntry:
+    """The audit entry for the rollback after a failed watch period, if that waits or has ended without starting."""
+    meta, state = rollback.metadata, f"has ended as {phase}" if phase.final else "is waiting"
+    message = f"promotion {meta.name} {state} ({reason}): lockflight -n {meta.namespace} why {meta.name}"
+    result = {"state": AnalysisState.FAILED.value, "rollback": meta.name, "rollbackBlocked": reason, "message": message}
+    facts = _promotion_facts(promotion) | {"period": "Watch", **result}
+    key = f"watch/Rollback/{'Ended' if phase.final else 'Waiting'}"
+    return AuditEntry(AuditAction.MEASURED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
+
+
 def soak_entry(promotion: Promotion, analysis: Analysis) -> AuditEntry:
     """The audit entry for the result of one check of a soak."""
     result = {"state": analysis.state.value, "message": describe_analysis(analysis), "analyses": [analysis.dump()]}

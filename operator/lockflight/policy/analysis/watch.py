@@ -5,7 +5,7 @@ from datetime import datetime
 
 from lockflight.api.analysis import Analysis, AnalysisState, Watch, WatchStatus
 from lockflight.api.common import parse_duration
-from lockflight.api.promotion import Promotion, PromotionStatus
+from lockflight.api.promotion import Action, Promotion, PromotionStatus
 from lockflight.policy.analysis.measuring import (
     Subject,
     cancel_analysis,
@@ -79,6 +79,13 @@ def failed_watch(promotion: Promotion) -> WatchStatus | None:
     """The watch period of a promotion, if the release was unhealthy in it."""
     watch = promotion.status.watch
     return watch if watch is not None and watch.state is AnalysisState.FAILED else None
+
+
+def cause_of_rollback(rollback: Promotion, peers: Iterable[Promotion]) -> Promotion | None:
+    """For an automatic rollback that has not started, the promotion whose watch period failed; otherwise None."""
+    if rollback.spec.action is not Action.ROLLBACK or rollback.status.execution is not None:
+        return None
+    return next((p for p in peers if p.status.watch and p.status.watch.rollback == rollback.metadata.name), None)
 
 
 def is_inconclusive(watch: WatchStatus | None) -> bool:

@@ -4,6 +4,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.policy.analysis.watch import cause_of_rollback
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.hotfix import counts_as_hotfix
 from lockflight.policy.environments.queue import promotion_ahead
@@ -92,10 +93,7 @@ def _later_deployment(s: Snapshot) -> Promotion | None:
 
 def _deployment_since_failed_watch(s: Snapshot) -> Promotion | None:
     """For an automatic rollback that still waits, return a promotion that has replaced the unhealthy release."""
-    if s.promotion.spec.action is not Action.ROLLBACK or s.promotion.status.execution is not None:
-        return None
-    name = s.promotion.metadata.name
-    unhealthy = next((p for p in s.other_promotions if p.status.watch and p.status.watch.rollback == name), None)
+    unhealthy = cause_of_rollback(s.promotion, s.other_promotions)
     if unhealthy is None:
         return None
     since = execution_order(unhealthy)[0]

@@ -133,7 +133,9 @@ def _measured(facts: Mapping[str, Any]) -> _Description | None:
     details = (str(facts.get("message", "")), f"Change: {facts['changeName']}" if facts.get("changeName") else "")
     if facts.get("state") == "Failed":
         outcomes = {"Rollback": ": rolling back", "Hold": ": a person has to decide"}
-        title = f"{where} is unhealthy in its {period}{outcomes.get(facts.get('remediation', ''), '')}"
+        outcome = outcomes.get(facts.get("remediation", ""), "")
+        outcome = ": the rollback has not started" if facts.get("rollbackBlocked") else outcome
+        title = f"{where} is unhealthy in its {period}{outcome}"
         return News.FAILED, "promotion.unhealthy", title, details
     if facts.get("state") in ("Running", "Inconclusive"):
         return News.FAILED, "promotion.unmeasured", f"{where} could not be measured in its {period}", details

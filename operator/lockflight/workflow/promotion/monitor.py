@@ -18,10 +18,18 @@ from lockflight.api.release import Passage, Release
 from lockflight.policy.analysis.measuring import describe_analysis, end_analysis, expected_end, is_running
 from lockflight.policy.analysis.soak import SoakCheck, soak_analyses, soak_checks
 from lockflight.policy.analysis.subjects import subjects
-from lockflight.policy.analysis.watch import is_inconclusive, is_watched, is_watching, judge_watch, start_watch
+from lockflight.policy.analysis.watch import (
+    cause_of_rollback,
+    is_inconclusive,
+    is_watched,
+    is_watching,
+    judge_watch,
+    start_watch,
+)
 from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.promotion.after_watch import is_recorded, too_late, with_remediation
-from lockflight.policy.records import soak_entry, watch_entry
+from lockflight.policy.promotion.decision import Finish, Wait
+from lockflight.policy.records import blocked_rollback_entry, soak_entry, watch_entry
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.ports.operator import Severity
@@ -36,6 +44,8 @@ from lockflight.workflow.runtime.store import is_open
 
 MAX_SOAK_PAUSE: Final = timedelta(minutes=10)
 """A soak is in no hurry, so it takes the measurements of up to this time at once."""
+ROLLBACK_PATIENCE: Final = timedelta(minutes=2)
+"""How long an automatic rollback may wait before people are told."""
 
 
 def begin_watch(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> WatchStatus | None:
@@ -175,6 +185,17 @@ async def _hold_instead(deps: Deps, promotion: Promotion, watch: WatchStatus, ca
     await deps.leadership.fence()
     await deps.audit.seal(promotion.metadata.namespace, watch_entry(promotion, held.with_fields(unrecorded=None)))
     return held
+
+
+async def report_blocked_rollback(deps: Deps, s: Snapshot, decision: Wait | Finish) -> datetime | None:
+    """Tell people, who expect it, if an automatic rollback does not start. Returns when to look again."""
+    unhealthy, created_at = cause_of_rollback(s.promotion, s.other_promotions), s.promotion.metadata.creation_timestamp
+    if unhealthy is None or decision.reason in (reasons.ABORTED, reasons.OVERTAKEN):
+        return None
+    if isinstance(decision, Wait) and created_at and deps.clock.now() < created_at + ROLLBACK_PATIENCE:
+        return created_at + ROLLBACK_PATIENCE
+    await deps.audit.seal(s.stack, blocked_rollback_entry(unhealthy, s.promotion, decision.phase, decision.reason))
+    return None
 
 
 # The soak

@@ -72,7 +72,7 @@ from lockflight.workflow.promotion import external, metrics
 from lockflight.workflow.promotion.execute import execute
 from lockflight.workflow.promotion.external import reconcile_sign_off
 from lockflight.workflow.promotion.interruptions import report_interruption
-from lockflight.workflow.promotion.monitor import monitor
+from lockflight.workflow.promotion.monitor import monitor, report_blocked_rollback
 from lockflight.workflow.promotion.phases import (
     end_promotion,
     enter_phase,
@@ -235,7 +235,7 @@ async def _keep_waiting(
     if before is None or before.reason != decision.reason:
         deps.events.emit(promotion, Severity.NORMAL, decision.reason, decision.message)
     await _request_reading(deps, snapshot, verdicts)
-    return decision.retry_at
+    return min(filter(None, (decision.retry_at, await report_blocked_rollback(deps, snapshot, decision))), default=None)
 
 
 async def _request_reading(deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...]) -> None:
@@ -254,6 +254,7 @@ async def _end_without_deploying(
     # If something else was deployed since, this release no longer runs in the clusters that it reached.
     left = "" if decision.reason == reasons.OVERTAKEN else describe_waves(promotion, promotion.status.waves)
     message = "; ".join(filter(None, (decision.message, left)))
+    await report_blocked_rollback(deps, snapshot, decision)
     await end_promotion(deps, promotion, decision.phase, decision.reason, message, status=status)
 
 
