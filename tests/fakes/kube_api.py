@@ -146,8 +146,9 @@ class KubeApi:
         (patch,) = await request.json()
         field_, entry = patch["path"].split("/")[2], patch["value"]
         verb = {"signOffs": "sign-off", "review": "review", "submissions": "submit"}.get(field_, "approve")
-        if not who.may(verb, "approvalroles", entry["role"], found["metadata"]["namespace"]):
-            raise _refused(web.HTTPForbidden, 403, f"{who.name} has no right {verb} on approvalroles/{entry['role']}")
+        verb, roles = ("attest", "evidencetypes") if field_ == "attestations" else (verb, "approvalroles")
+        if not who.may(verb, roles, entry["role"], found["metadata"]["namespace"]):
+            raise _refused(web.HTTPForbidden, 403, f"{who.name} has no right {verb} on {roles}/{entry['role']}")
         status = found["status"]
         current = status.get("planDigest") or status.get("plan", {}).get("digest")
         if field_ not in ("review", "submissions") and entry["planDigest"] != current:

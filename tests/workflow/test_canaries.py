@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
-from datetime import UTC, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -12,10 +12,12 @@ from lockflight.api.promotion import Promotion
 from lockflight.insight.views.headline import headline
 from lockflight.insight.views.promotion import progress
 from lockflight.policy.live.facts import ref_of
+from lockflight.policy.notifications.message import Item
 from lockflight.policy.promotion.canaries.flagger import SKIPPED_ANNOTATION
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.live.compare import compare_targets
+from lockflight.workflow.notifications.requests import decisions
 from lockflight.workflow.promotion.canaries import POLL_INTERVAL
 from tests.canaries import at_step, deployment, pod, rollout, template
 from tests.canaries import canary as flagger_canary
@@ -153,6 +155,30 @@ async def test_only_a_decision_of_the_role_for_this_pause_resumes_it(canary: Can
     await canary.decide(pause="step-4")
     assert canary.written == [{"pauseConditions": None}]
     assert canary.fake.records(AuditAction.ATTESTED)[-1].spec.facts["pause"] == "step-4"
+
+
+async def test_the_role_is_asked_once_for_each_pause_until_somebody_decides(canary: Canary) -> None:
+    def asked() -> list[Item]:
+        return [item for item in decisions(canary.fake.process.deps, "payments") if item.role == "canary"]
+
+    await canary.begin()
+    assert asked() == []
+    canary.status = at_step(3)
+    await canary.wait()
+    await canary.wait()
+    (paused,) = asked()
+    assert paused.title == "Resume or abort Rollout/web: payments-1.1.0 in production"
+    assert paused.command == f"lockflight -n payments canary resume {canary.promotion} --canary Rollout/web"
+    assert paused.due == datetime.fromisoformat((await canary.shown())["dueBy"])
+    await canary.wait(minutes=5)
+    assert [item.id for item in asked()] == [paused.id]
+    await canary.decide(pause="step-4")
+    assert asked() == []
+
+    canary.status = at_step(3, pauseConditions=[{"reason": "InconclusiveAnalysisRun"}])
+    await canary.wait()
+    await canary.wait()
+    assert ["inconclusive" in item.details[0] for item in asked()] == [True]
 
 
 async def test_a_pause_is_not_resumed_during_a_freeze_and_runs_out(canary: Canary) -> None:

@@ -16,6 +16,8 @@ from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.board import ordered
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.promotion.canaries.requests import paused_canaries
+from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES
 from lockflight.policy.terms.versions import version_order
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
@@ -51,8 +53,13 @@ class StackOffers:
         stack: str,
         rights: Iterable[tuple[str, str]],
         promotes_to: Iterable[str],
+        canary_roles: Iterable[str] = (),
     ) -> None:
-        """``rights`` are verbs and resources, ``promotes_to`` the environments to which the person may promote."""
+        """``rights`` are verbs and resources, ``promotes_to`` the environments to which the person may promote.
+
+        ``canary_roles`` are the person's among those that paused canaries wait for.
+        """
+        self._canary_roles = frozenset(canary_roles)
         self._visit, self._objects, self._stack = visit, objects, stack
         self._rights, self._promotes_to = frozenset(rights), frozenset(promotes_to)
 
@@ -64,11 +71,13 @@ class StackOffers:
         rights = [right for right, namespaces in zip(wanted, answers, strict=True) if namespaces]
         names = [e.metadata.name for e in objects.all(Environment, (stack,))]
         promotes_to = await visit.person.may_promote(stack, names) if _PROMOTE in rights else ()
-        return cls(visit, objects, stack, rights, promotes_to)
+        roles = {canary.role for each in objects.all(Promotion, (stack,)) for canary in paused_canaries(each)}
+        attests = await visit.person.may_each(Right(ATTEST, EVIDENCE_TYPES, stack, role) for role in roles)
+        return cls(visit, objects, stack, rights, promotes_to, (right.name for right in attests))
 
     def for_cell(self, application: str, environment: str) -> list[Offer]:
         """For an application in an environment: promote the next release, abort, hold, roll back, and an emergency."""
-        target = self._environments.get(environment) if self._rights else None
+        target = self._environments.get(environment) if self._rights or self._canary_roles else None
         if target is None:
             return []
         release = self._next_release(target, application, self._releases[application].values())
@@ -76,7 +85,7 @@ class StackOffers:
         releases = {release.metadata.name: release} if release else {}
         for promotion in self._open[environment]:
             if (promoted := self._releases[application].get(promotion.spec.release_ref.name)) is not None:
-                offers += self._abort(promotion, promoted)
+                offers += self._resume_canaries(promotion) + self._abort(promotion, promoted)
                 releases[promoted.metadata.name] = promoted
         offers += [offer for release in releases.values() for offer in self._hold(release)]
         return offers + self._on_call(target, application)
@@ -97,6 +106,7 @@ class StackOffers:
         is_ahead = promotion.spec.action is Action.DEPLOY and _is_newer(release, self._running(target, application))
         return [
             *(self._promote(release, target) if is_ahead else ()),
+            *self._resume_canaries(promotion),
             *self._abort(promotion, release),
             *self._hold(release),
             *self._on_call(target, application),
@@ -115,6 +125,14 @@ class StackOffers:
         if existing.spec.action is Action.DEPLOY and lacking & _INCOMPLETE:
             return [Offer(f"Submit the change for {version}", link, "primary")]
         return []
+
+    def _resume_canaries(self, promotion: Promotion) -> list[Offer]:
+        name, link = promotion.metadata.name, self._visit.link
+        return [
+            Offer(f"Resume {canary.name}", link("canary", self._stack, name, canary=canary.name), "primary", name)
+            for canary in paused_canaries(promotion)
+            if canary.role in self._canary_roles
+        ]
 
     def _abort(self, promotion: Promotion, release: Release | None) -> list[Offer]:
         if not _is_open(promotion) or _ABORT not in self._rights:

@@ -17,6 +17,7 @@ _FORMS: Final = (
     ("/rollback/{stack}/{environment}/{name}", "on_call.roll_back"),
     ("/emergency/{stack}/{environment}/{name}", "on_call.emergency"),
     ("/abort/{stack}/{name}", "pause.abort"),
+    ("/canary/{stack}/{name}", "pause.continue_canary"),
     ("/hold/{stack}/{name}", "pause.hold"),
     ("/resume/{stack}/{name}", "pause.resume"),
     ("/freeze", "freeze.declare"),

@@ -1,4 +1,4 @@
-"""The forms that stop a release on its way: abort a promotion, put a release on hold, and resume it."""
+"""The forms that stop a release on its way or let it continue: abort, hold, and resume a release or a canary."""
 
 from collections.abc import Iterator
 
@@ -6,6 +6,7 @@ from aiohttp import web
 
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.operations.canaries import choose_paused, resume_canary
 from lockflight.operations.freezes import hold_release
 from lockflight.operations.objects import get, list_all
 from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, has_ended
@@ -29,6 +30,47 @@ async def hold(visit: Visit) -> web.Response:
 async def resume(visit: Visit) -> web.Response:
     """``/resume/{stack}/{name}``: a release that is on hold."""
     return await forms.respond(visit, lambda visit, values: _hold_form(visit, values, holds=False))
+
+
+async def continue_canary(visit: Visit) -> web.Response:
+    """``/canary/{stack}/{name}``: the paused canary of a promotion; with ``canary``, that one of several."""
+    return await forms.respond(visit, _canary_form)
+
+
+async def _canary_form(visit: Visit, values: Values) -> Form:
+    stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
+    address = visit.link("promotions", stack, name)
+    title, back = f"Resume the canary of {name}", Line(f"promotion {name}", address)
+
+    def prepare(app: PageSession) -> Action:
+        promotion = get(app, Promotion, name)
+        canary = choose_paused(app, promotion, visit.request.query.get("canary"))
+
+        def write(app: PageSession, values: Values) -> str:
+            resume_canary(app, promotion, canary, values.get("comment") or None)
+            return address
+
+        resume_canary(app, promotion, canary, None)
+        release, environment = promotion.spec.release_ref.name, promotion.spec.environment_ref.name
+        position = f" at {canary.position}" if canary.position else ""
+        form = Form(
+            title=title,
+            back=back,
+            button="Resume the canary",
+            fields=[Field("comment", "Comment", "textarea", help="What you have checked.")],
+            happens=[
+                Line(
+                    f"{canary.name} ends its pause{position}, and {release} gets more traffic in {environment}.",
+                    detail="During a freeze or outside of the change window, it waits until the calendar allows that.",
+                ),
+                Line(f"The audit trail records your decision as {canary.role}. It counts for this pause alone."),
+            ],
+            basis=[promotion.metadata.uid, canary.name, canary.pause, len(promotion.status.attestations)],
+            command=app.command(f"canary resume {name} --canary {canary.name}"),
+        )
+        return Action(form, write)
+
+    return await actions.action_form(visit, values, stack, title, back, prepare)
 
 
 async def _abort_form(visit: Visit, values: Values) -> Form:

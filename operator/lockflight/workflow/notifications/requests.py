@@ -30,6 +30,7 @@ from lockflight.policy.notifications.requests import (
     rule_requests,
     sign_off_requests,
 )
+from lockflight.policy.promotion.canaries.requests import canary_requests
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.workflow.gather.rule_lookup import calendar_of
 from lockflight.workflow.gather.snapshot import effective_environment
@@ -66,6 +67,7 @@ def decisions(deps: Deps, stack: str) -> Iterator[Item]:
         release = deps.store.get(Release, stack, promotion.spec.release_ref.name)
         url = environment.url(release.spec.application) if environment and release else None
         yield from sign_off_requests(promotion, effective, release, deps.options.persons, url)
+        yield from canary_requests(promotion)
     rules: tuple[type[Rule], ...] = (Environment, FreezeWindow, ReleaseCalendar, StandardChange, ChangeSystem)
     for kind in rules:
         for rule in deps.store.list(kind, stack):
