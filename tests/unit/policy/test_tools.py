@@ -174,6 +174,19 @@ def test_flux_is_not_resumed_before_it_has_the_artifact():
     assert (found.problem(), found.pin(REQUEST)) == (None, Pending("OCIArtifactPullFailed: why"))
 
 
+def test_the_source_of_a_running_sync_is_recorded_before_the_pin_moves():
+    source = {"repoURL": REQUEST.repository, "targetRevision": OLD, "path": "."}
+    changes = {
+        "spec": {"source": source},
+        "operation": {"sync": {}},
+        "status": {"operationState": {"phase": "Running"}},
+    }
+    for pinned in (OLD, NEW):
+        changes = merged(changes, application(**changes).pin(Request(REQUEST.repository, NEW, "later")).changes)
+        assert changes["spec"]["source"]["targetRevision"] == pinned
+        assert changes["status"]["operationState"]["syncResult"] == {"revision": OLD, "source": source}
+
+
 def test_an_automatic_sync_of_the_digest_fails_without_its_retries():
     state = {"phase": "Running", "retryCount": 1, "message": "invalid", "syncResult": {"revision": NEW}}
     assert application(operation={"sync": {}}, status={"operationState": state}).pin(REQUEST) == Failed("invalid")

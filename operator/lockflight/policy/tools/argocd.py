@@ -134,6 +134,11 @@ class Application(FoundObjects):
         is_moved = (self.repository, self.pinned) == (request.repository, request.digest)
         if is_moved or not self.pinned or self._end_sync() is None:
             return None
+        if not self._state.get("syncResult"):
+            # Argo CD would take the source from the spec, and the policy only admits a result from a recorded one.
+            result = {"revision": self.applied or self.pinned, "source": at(self.obj, "spec", "source")}
+            state = {"phase": "Terminating", "syncResult": result}
+            return Patch(APPLICATION, self.obj, {"status": {"operationState": state}})
         source = {"repoURL": request.repository, "targetRevision": request.digest}
         return Patch(APPLICATION, self.obj, {"spec": {"source": source}, **_TERMINATE})
 
