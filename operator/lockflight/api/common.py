@@ -162,7 +162,7 @@ def listed(names: Sequence[str], width: int = 44) -> str:
 
 
 def _aware(value: object) -> object:
-    if isinstance(value, str) and not re.search(r"(Z|[+-][0-9]{2}:[0-9]{2})$", value):
+    if isinstance(value, str) and not (value.endswith("Z") or re.search(r"[+-][0-9]{2}:[0-9]{2}$", value)):
         msg = f"{value!r} has no time zone offset: use RFC 3339, such as 2026-12-01T09:00:00+01:00"
         raise ValueError(msg)
     return value
@@ -173,8 +173,12 @@ _LATEST: Final = datetime(2999, 12, 31, 23, 59, 59, tzinfo=UTC)
 
 
 def _timestamp(value: datetime) -> str:
-    # 1000-01-01T00:00:00+14:00 is valid, but in UTC, it is in the year 999.
-    return min(max(value, _EARLIEST), _LATEST).astimezone(UTC).isoformat()[:19] + "Z"
+    text = value.isoformat()
+    # Comparing and converting takes longer than writing, and nearly no time needs it.
+    if not (text.endswith("+00:00") and _EARLIEST.year <= value.year < _LATEST.year):
+        # 1000-01-01T00:00:00+14:00 is valid, but in UTC, it is in the year 999.
+        text = min(max(value, _EARLIEST), _LATEST).astimezone(UTC).isoformat()
+    return text[:19] + "Z"
 
 
 Time = Annotated[
