@@ -36,7 +36,8 @@ class Shop:
 
     def __init__(self, stack: Stack, kind: str, prometheus: str) -> None:
         self.stack, self.kind, self.namespace = stack, kind, f"{stack.name}-production"
-        self._values = {"kind": kind, "prometheus": prometheus}
+        self.values: dict[str, object] = {"kind": kind, "prometheus": prometheus}
+        self.rollback_plan: dict[str, object] = {"strategy": "HelmRollback"}
 
     def install(self, **environment: object) -> None:
         operations = {"level": "Operate", "purpose": "Operations", "subjects": [{"kind": "Group", "name": "incident"}]}
@@ -53,13 +54,13 @@ class Shop:
         """Release, approve, and promote a version. Returns the promotion."""
         self.stack.chart(version, edit=_use_own_templates)
         return self.promote(
-            self.stack.release(version, values={**self._values, "image": image(version), **values}), emergency=emergency
+            self.stack.release(version, values={**self.values, "image": image(version), **values}), emergency=emergency
         )
 
     def promote(self, release: str, *, emergency: bool = False) -> str:
         """Approve and promote a release. Returns the promotion."""
         is_first = not self.stack.objects("lfpromo")
-        spec: dict[str, Any] = {"rollbackPlan": {"strategy": "Uninstall" if is_first else "HelmRollback"}}
+        spec: dict[str, Any] = {"rollbackPlan": {"strategy": "Uninstall"} if is_first else self.rollback_plan}
         spec |= {"type": "Emergency", "incident": INCIDENT} if emergency else {}
         self.stack.approve(self.stack.change(release, release, **spec), "alice")
         return self.stack.promote(release, "production")

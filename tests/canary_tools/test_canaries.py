@@ -107,6 +107,23 @@ def test_flaggers_analysis_continues_over_a_restart(shop: NewShop, operator: Ope
     assert made.stack.status("lfpromo", promotion)["execution"]["attempt"] == 2
 
 
+def test_a_canary_that_is_aborted_at_flaggers_gate_does_not_return_to_it(shop: NewShop) -> None:
+    made = shop("Flagger", lambda each: each.values.update(closedGate=True))
+    made.rollback_plan = {"strategy": "Manual", "steps": ["Ask the team."]}
+    promotion = made.deploy("1.1.0")
+    made.canary(promotion, state="Waiting")
+    assert 'confirm-rollout webhook "ops"' in " ".join(
+        made.stack.lockflight("why", promotion, person="jo").stdout.split()
+    )
+
+    assert made.stack.lockflight("abort", promotion, person="jo").returncode == 0
+    phase, message = made.ends(promotion)
+    assert (phase, "left as it is" in message, "did not stop" in message) == ("Aborted", True, False), message
+    last_run = made.live("canary")["status"]["lastTransitionTime"]
+    eventually(lambda: made.live("canary")["status"]["lastTransitionTime"] != last_run, "Flagger's next run")
+    assert (made.serves(), made.live("canary")["status"]["phase"]) == (image("1.0.0"), "Failed")
+
+
 def test_an_operator_aborts_with_the_command_of_argo_rollouts(shop: NewShop) -> None:
     made = shop("Rollout")
     promotion = made.deploy("1.1.0", **LONG)

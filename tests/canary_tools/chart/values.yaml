@@ -6,3 +6,5 @@ prometheus: ""
 laterSteps: []
 # The number of a Flagger Canary's steps.
 steps: 1
+# Whether a Flagger Canary has a confirm-rollout webhook, which answers 404.
+closedGate: false

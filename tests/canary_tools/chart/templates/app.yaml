@@ -46,6 +46,9 @@ spec:
     stepWeight: 1
     maxWeight: {{ .Values.steps }}
     metrics: [{name: errors, templateRef: {name: errors}, thresholdRange: {max: 0.01}}]
+    {{- if .Values.closedGate }}
+    webhooks: [{name: ops, type: confirm-rollout, url: {{ .Values.prometheus }}/gate/check}]
+    {{- end }}
 {{- else }}
 {{- range list "stable" "canary" }}
 ---
