@@ -8,6 +8,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from lockflight.api import reasons
 from lockflight.api.deployer import CONSENT_ANNOTATION, TARGET_LABEL, DeployerType
 from lockflight.devcluster import programs
@@ -61,6 +63,44 @@ def test_a_tool_that_was_down_does_not_deploy_the_failed_release_when_it_is_back
     service.set_timeout("5m")
     service.stack.wait_for_phase(service.release("1.2.0"), "Succeeded")
     assert versions_ever_run(service) == {"1.0.0", "1.2.0"}
+
+
+@pytest.mark.parametrize("on_failure", ["Rollback", "Hold"])
+def test_a_tool_that_stopped_while_it_applied_does_not_continue_with_the_failed_release(
+    service: Service, on_failure: str
+) -> None:
+    before, stack, place = service.pinned(), service.stack, service.site.tool.namespace
+    patch = json.dumps({"spec": {"timeout": "6s", "onFailure": on_failure}})
+    stack.kubectl("patch", "lfenv", service.environment, "--type=merge", "-p", patch)
+    with tool_down(service.site):
+        promotion = service.release("1.1.0")
+        eventually(lambda: service.pinned() != before, "the pin")
+        if service.type is DeployerType.ARGO_CD:
+            # What Argo CD writes first.
+            operation = stack.get(*service.pin_holder, place)["operation"]
+            state = {"phase": "Running", "operation": operation, "startedAt": "2026-01-01T00:00:00Z"}
+            patch = json.dumps({"status": {"operationState": state}})
+            stack.kubectl("patch", *service.pin_holder, "--type=merge", "-p", patch, namespace=place)
+        assert service.end_of(promotion) in ("Failed", "RolledBack")
+        assert ("no longer applies" in service.why(promotion)) if on_failure == "Hold" else service.pinned() == before
+
+    service.set_timeout("5m")
+    stack.wait_for_phase(service.release("1.2.0"), "Succeeded")
+    assert versions_ever_run(service) == {"1.0.0", "1.2.0"}
+
+
+def test_applying_the_tools_objects_again_leaves_the_pin_alone(service: Service) -> None:
+    """As docs/deployers.md says under "Keeping them in Git"."""
+    before = service.pinned()
+    for obj in service.tool_objects(service.type):
+        obj["metadata"]["annotations"].pop("kustomize.toolkit.fluxcd.io/ssa", None)
+        obj["spec"] = {key: value for key, value in obj["spec"].items() if key not in ("ref", "suspend")}
+        for mode in ("--server-side=true", "--server-side=false"):
+            service.stack.kubectl(
+                "apply", mode, "-f", "-", stdin=json.dumps(obj), namespace=service.site.tool.namespace
+            )
+    assert service.pinned() == before
+    service.stack.wait_for_phase(service.release("1.1.0"), "Succeeded")
 
 
 def test_a_registry_that_refuses_the_push_is_named_and_nothing_is_pinned(service: Service) -> None:

@@ -16,6 +16,7 @@ from tests.fakes.tools import FakeTools
 from tests.waiting import MAX_WAIT
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.process import Process
+from tests.workflow.test_unplanned_objects import _draw, _workload
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
 ARGO_CD = {"type": "ArgoCD", "repository": "oci://registry.example/deployments"}
@@ -210,6 +211,14 @@ async def test_a_new_release_names_the_environment_whose_tool_cannot_deploy_it(w
     assert promotable is not None
     assert (promotable.reason, status.obstacles[0].environments) == ("UnsupportedByTool", ("production",))
     assert "Argo CD cannot deploy values from Secret passwords" in promotable.message
+
+
+async def test_a_hook_is_named_when_the_release_is_created_and_nothing_is_pinned(world: ToolWorld) -> None:
+    _draw(world, lambda _: [_workload("Job", "migrate", annotations={"helm.sh/hook": "pre-upgrade"})])
+    promotion = await world.deploy("1.0.0")
+    (obstacle,) = (await world.status("Release", "payments-1.0.0"))["obstacles"]
+    assert "Job migrate: hooks do not run with Argo CD" in obstacle["message"]
+    assert (await world.gate(promotion, "Binding"), world.tools.pinned_in(TARGET)) == ("UnsupportedByTool", False)
 
 
 @pytest.mark.parametrize(("problem", "phase"), [("ToolUnreadable", "RolledBack"), ("ToolNotInstalled", "Succeeded")])

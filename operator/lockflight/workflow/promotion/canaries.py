@@ -26,7 +26,7 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.rule_objects import ask_rights
-from lockflight.workflow.helm.run import WAITS_FOR_HELM, Failure, PlannedRun, Run
+from lockflight.workflow.helm.run import Failure, PlannedRun, Run
 from lockflight.workflow.promotion.phases import permission_revoked
 from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.runtime.status import truncate
@@ -182,7 +182,7 @@ async def _check_images(run: Run, live: Objects) -> Failure | None:
 
 async def _show(run: PlannedRun, unfinished: Sequence[CanaryStatus]) -> None:
     first = min(unfinished, key=lambda c: (c.state is not CanaryState.PAUSED, not c.state.is_held), default=None)
-    await run.save(run.status.with_fields(waits_for=_waits_for(run, first) if first else WAITS_FOR_HELM))
+    await run.save(run.status.with_fields(waits_for=_waits_for(run, first) if first else run.deployer))
 
 
 def _waits_for(run: Run, canary: CanaryStatus) -> str:
