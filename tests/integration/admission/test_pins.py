@@ -5,9 +5,11 @@ from typing import Any
 
 import pytest
 
-from lockflight.api.deployer import tool_account
+from lockflight.api.deployer import DeployerType, Tool, tool_account
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.terms.plan import pin_user
+from lockflight.policy.tools.argocd import Application
+from lockflight.policy.tools.objects import Patch, Request, Site
 
 from .attacks_guard import DRY, configmap
 from .attacks_pins import (
@@ -81,6 +83,32 @@ def test_a_sync_that_began_before_the_next_pin_can_end(world: World) -> None:
     app.patch("pod", {"operation": None, "status": {"operationState": state | {"phase": "Failed"}}})
     with pytest.raises(RefusedError, match=f"can only be synced to its pinned revision {OTHER}"):
         app.patch("pod", {"operation": {"sync": SELF_HEAL}})
+
+
+@pytest.mark.parametrize("is_first", [False, True])
+@pytest.mark.parametrize("sync", [{}, SELF_HEAL], ids=["plain", "self-healing"])
+def test_argo_cd_can_report_a_sync_that_it_read_just_before_the_next_pin(
+    world: World, sync: dict[str, Any], *, is_first: bool
+) -> None:
+    """It would repeat a refused report forever."""
+    app = (consenting if is_first else pinned)(world, "Application")
+    ended = {"phase": "Succeeded", "operation": {"sync": {"resources": [{"kind": "Job", "name": "earlier"}]}}}
+    obj = app.patch("pod", {"operation": {"sync": sync}, "status": {"operationState": ended}})
+    source = obj["spec"]["source"]
+    site = Site("retail", "production", app.target, "shop", Tool(DeployerType.ARGO_CD, world.namespace))
+    request = Request(SOURCE["repoURL"], OTHER, "next", "2026-12-01T09:00:00Z")
+
+    def pin(obj: dict[str, Any]) -> dict[str, Any]:
+        while isinstance(step := Application(site, obj).pin(request), Patch):
+            obj = app.patch_as_lockflight(dict(step.changes))
+        return obj
+
+    pin(obj)
+    result = {"revision": source["targetRevision"], "source": source}
+    state = {"phase": "Running", "operation": {"sync": sync}, "syncResult": result}
+    app.patch("pod", {"status": {"operationState": state}})
+    obj = pin(app.patch("pod", {"operation": None, "status": {"operationState": {"phase": "Succeeded"}}}))
+    assert (obj["spec"]["source"]["targetRevision"], obj["operation"]["sync"]["revision"]) == (OTHER, OTHER)
 
 
 def test_the_first_pin_does_not_resume_a_sync_from_before(world: World) -> None:

@@ -126,11 +126,20 @@ def test_an_unusable_object_names_the_cause(found, reason, text):
 
 def test_the_first_pin_replaces_everything_of_a_source_in_git():
     git = {"repoURL": "https://git.example", "path": "shop", "kustomize": {"images": ["other"]}}
-    waiting = {"sync": {"revision": "main", "resources": [{}]}, "initiatedBy": {"automated": True}, "retry": {}}
-    adopted = application(metadata={"annotations": {PIN_ANNOTATION: None}}, spec={"source": git}, operation=waiting)
+    adopted = application(metadata={"annotations": {PIN_ANNOTATION: None}}, spec={"source": git})
     pinned = merged(adopted.obj, adopted.pin(REQUEST).changes)
     assert pinned["spec"]["source"] == {"repoURL": REQUEST.repository, "targetRevision": NEW, "path": "."}
     assert pinned["operation"] == {"initiatedBy": {"username": "lockflight"}, "sync": {"revision": NEW, "prune": True}}
+
+
+def test_a_sync_that_has_not_begun_is_ended_and_not_mixed_with_the_one_before():
+    waiting, later = {"sync": {"revision": NEW}}, Request("", NEW, "later", "2026-12-01T09:00:00Z")
+    changes = {"operation": waiting, "status": {"operationState": {"phase": "Failed", "retryCount": 5}}}
+    while isinstance(step := application(**changes).pin(later), Patch):
+        changes = merged(changes, step.changes)
+    state = changes["status"]["operationState"]
+    assert (state["phase"], state["operation"], state["startedAt"]) == ("Terminating", waiting, later.at)
+    assert (changes["operation"], "retryCount" in state) == (waiting, False)
 
 
 def test_a_running_sync_is_ended_before_the_next_pin():

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
@@ -96,7 +96,7 @@ class Application(FoundObjects):
     def pin(self, request: Request) -> Step:
         """The next step until a sync of the artifact has succeeded."""
         if annotation(self.obj, PIN_ANNOTATION) != request.token:
-            return self._move_pin(request) or self._end_sync() or self._start_sync(request)
+            return self._claim_sync(request) or self._move_pin(request) or self._end_sync() or self._start_sync(request)
         phase = self._state.get("phase")
         if phase == "Running" and self._state.get("retryCount") and self.applied == request.digest:
             # An automatic sync has taken the place of ours, and would be repeated for minutes.
@@ -129,6 +129,19 @@ class Application(FoundObjects):
     def _options(self) -> Sequence[str]:
         return at(self.obj, "spec", "syncPolicy", "syncOptions") or ()
 
+    def _claim_sync(self, request: Request) -> Patch | None:
+        """End a sync that has not been reported as begun, instead of replacing it: Argo CD may have read it already.
+
+        The policy would refuse its report of a replaced sync, and Argo CD would repeat that forever.
+        """
+        operation = self.obj.get("operation")
+        if not operation or self._end_sync() is not None:
+            return None
+        started = request.at or text_at(self.obj, "metadata", "creationTimestamp")
+        state = {"phase": "Terminating", "operation": operation, "startedAt": started}
+        # The state of the sync before goes first, or the two would be merged.
+        return Patch(APPLICATION, self.obj, {"status": {"operationState": None if self._state else state}})
+
     def _move_pin(self, request: Request) -> Patch | None:
         """The pin does not wait for a sync to end: if Argo CD is down, it would apply the old digest afterward."""
         is_moved = (self.repository, self.pinned) == (request.repository, request.digest)
@@ -153,11 +166,7 @@ class Application(FoundObjects):
 
     def _start_sync(self, request: Request) -> Patch:
         source = {"repoURL": request.repository, "targetRevision": request.digest, "path": "."}
-        sync: dict[str, Any] = {"revision": request.digest, "prune": True, "syncOptions": list(self._options) or None}
-        operation = {
-            "initiatedBy": replacing(at(self.obj, "operation", "initiatedBy"), {"username": "lockflight"}),
-            "sync": replacing(at(self.obj, "operation", "sync"), sync),
-        }
+        sync = {"revision": request.digest, "prune": True, "syncOptions": list(self._options) or None}
         changes = {
             **marked(request.token),
             "spec": {
@@ -165,7 +174,7 @@ class Application(FoundObjects):
                 "source": replacing(at(self.obj, "spec", "source"), source),
                 "sources": None,
             },
-            "operation": replacing(self.obj.get("operation"), operation),
+            "operation": {"initiatedBy": {"username": "lockflight"}, "sync": sync},
             # Argo CD merges the state of a sync into that of the last one.
             "status": {"operationState": None},
         }

@@ -50,6 +50,8 @@ class Request:
     digest: str
     token: str
     """Tells this request from earlier ones for the same digest."""
+    at: str = ""
+    """When it was made, in RFC 3339."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -194,4 +194,5 @@ def action_on(deps: Deps, component: Component, timeout: timedelta) -> Iterator[
 
 def request_for(deps: Deps, repository: str, digest: str) -> Request:
     """A request that differs from all earlier ones."""
-    return Request(repository, digest, f"{deps.clock.now():%Y-%m-%dT%H:%M:%SZ}-{token_hex(4)}")
+    now = f"{deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
+    return Request(repository, digest, f"{now}-{token_hex(4)}", now)
