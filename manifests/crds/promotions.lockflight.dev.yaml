@@ -1862,6 +1862,99 @@ spec:
                 items:
                   description: The deployment to one cluster, in an environment with several.
                   properties:
+                    canaries:
+                      description: The canaries there, once it is done.
+                      items:
+                        description: A Rollout of Argo Rollouts, or a Canary of Flagger.
+                        properties:
+                          component:
+                            description: The component after which the promotion waits for it.
+                            maxLength: 253
+                            type: string
+                          dueBy:
+                            description: When it is aborted if it makes no progress.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          imagesBefore:
+                            description: 'If no earlier plan is known: the images that its pods ran before, which they
+                              may keep.'
+                            items:
+                              maxLength: 512
+                              minLength: 1
+                              type: string
+                            maxItems: 32
+                            type: array
+                          maySkip:
+                            description: 'true: an emergency change allows skipping the analysis.'
+                            enum:
+                            - true
+                            type: boolean
+                          message:
+                            description: What its controller reports.
+                            maxLength: 1024
+                            type: string
+                          name:
+                            description: Kind and name, such as Rollout/web.
+                            maxLength: 261
+                            pattern: ^(Rollout|Canary)/[-a-z0-9.]+$
+                            type: string
+                          pause:
+                            description: 'In state Paused: identifies the pause in a decision.'
+                            maxLength: 80
+                            minLength: 1
+                            type: string
+                          plannedDuration:
+                            description: How long its pauses and analyses take together.
+                            maxLength: 24
+                            pattern: ^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$
+                            type: string
+                          role:
+                            description: Who decides, which needs the permission attest on evidencetypes/<role>.
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                          skipped:
+                            description: 'true: its controller was told to skip the analysis.'
+                            enum:
+                            - true
+                            type: boolean
+                          skippedBy:
+                            description: Who decided that in an emergency.
+                            maxLength: 253
+                            type: string
+                          state:
+                            description: Pending, Running, Paused until the role resumes it, Waiting for something that
+                              the role cannot decide, Completed, or Aborted.
+                            enum:
+                            - Pending
+                            - Running
+                            - Paused
+                            - Waiting
+                            - Completed
+                            - Aborted
+                            type: string
+                          step:
+                            description: The current step, counted from 1.
+                            format: int64
+                            type: integer
+                          steps:
+                            description: The number of steps.
+                            format: int64
+                            type: integer
+                          weight:
+                            description: The share of the new version, in percent.
+                            format: int64
+                            type: integer
+                        required:
+                        - name
+                        - component
+                        - state
+                        - role
+                        type: object
+                      maxItems: 32
+                      type: array
                     cluster:
                       description: Name of the Cluster.
                       maxLength: 40

@@ -327,6 +327,9 @@ class WaveStatus(Schema):
     verification: Annotated[tuple[VerificationStatus, ...], Field(max_length=16)] = Field(
         (), description="The verifications there, once it is done, without their logs."
     )
+    canaries: Annotated[tuple[CanaryStatus, ...], Field(max_length=MAX_CANARIES)] | None = Field(
+        None, description="The canaries there, once it is done."
+    )
 
 
 class SignOff(Decision):

@@ -101,6 +101,7 @@ def promotion_entries(promotion: Promotion) -> Iterator[AuditEntry]:
                 "namespace": address_of(wave.cluster, namespace_in(status.plan.namespace)),
                 "verification": _dumped(wave.verification),
                 "components": _dumped(wave.components),
+                "canaries": _dumped(wave.canaries or ()),
             }
             key = f"clusters/{wave.cluster}"
             yield AuditEntry(AuditAction.VERIFIED, subject, key=key, facts=_without_empty_values(facts))

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from lockflight.api import reasons
+from lockflight.api.canaries import CanaryStatus
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Outcome, Phase, PromotionStatus, WaveStatus
 from lockflight.policy.environments.waves import (
@@ -23,6 +24,7 @@ from lockflight.policy.environments.waves import (
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.several_clusters import merge_clusters
 from lockflight.policy.live.manifest_comparison import Drift
+from lockflight.policy.records import promotion_entries
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import PlannedStep, PlanProblem, short_digest
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, passed, waiting
@@ -129,6 +131,15 @@ def test_external_steps_need_one_environment_for_each_cluster() -> None:
     found = planned_waves({"eu": world(plan=replace(planned(), steps=(step,))), "us": world()})
     assert isinstance(found, PlanProblem)
     assert found.reason == reasons.STEPS_IN_SEVERAL_CLUSTERS
+
+
+def test_the_audit_trail_has_the_canaries_of_each_cluster() -> None:
+    skipped = CanaryStatus(name="Rollout/web", component="app", state="Completed", role="sre", skipped_by="sam")
+    first = status(wave("eu", "Deploying"), wave("us", "Pending"), current="eu", canaries=(skipped,))
+    # The next cluster replaces status.canaries.
+    later = finish_wave(first, NOW).with_fields(canaries=None)
+    (verified,) = promotion_entries(promotion().with_fields(status=later))
+    assert (verified.key, verified.facts["canaries"]) == ("clusters/eu", [skipped.dump()])
 
 
 def test_a_finished_cluster_is_recorded_and_the_next_one_follows_after_the_pause() -> None:

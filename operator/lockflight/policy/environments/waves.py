@@ -311,6 +311,7 @@ def finish_wave(status: PromotionStatus, now: datetime) -> PromotionStatus:
         "verified_at": now,
         "components": status.components,
         "verification": tuple(row.with_fields(log="") for row in status.verification),
+        "canaries": tuple(each.with_fields(images_before=None) for each in status.canaries or ()) or None,
     }
     return status.with_fields(waves=tuple(w.with_fields(**done) if w.state == "Deploying" else w for w in status.waves))
 
