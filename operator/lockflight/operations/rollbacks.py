@@ -101,7 +101,8 @@ def covering_change(
         return None
     for change in list_all(app, ChangeRequest, app.namespace):
         until = back_out_until(change)
-        is_open = change.status.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
+        # Right after a deployment, the change has the use, but may not have the phase Implement yet.
+        is_open = change.status.phase is None or not change.status.phase.ended
         if (
             is_open
             and (until is None or app.now() < until)

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+import pytest
+
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, environment, obj, promotion, proof, release, run
 
 CONTROL = {"normal": {"approvals": [{"role": "cab"}]}}
@@ -53,10 +55,12 @@ def test_a_rollback_on_a_terminal_asks_first() -> None:
     assert server.writes == []
 
 
-def test_a_rollback_runs_under_the_original_change() -> None:
+# The operator writes the phase some seconds after the use.
+@pytest.mark.parametrize("phase", ["Review", "Implement", "Scheduled", "Authorize", "OnHold"])
+def test_a_rollback_runs_under_the_original_change(phase: str) -> None:
     uid = environment("production", "Production", "2.4.0")["status"]["targets"][0]["promotionUID"]
     use = {"environment": "production", "promotionUID": uid, "planDigest": DIGEST, "at": "2026-11-24T10:00:00Z"}
-    server = api(change("chg-1", "2.4.0", {"phase": "Review", "usedBy": [use]}))
+    server = api(change("chg-1", "2.4.0", {"phase": phase, "usedBy": [use]}))
     assert run(server, "rollback", "payments", "--env", "production").exit_code == 0
     assert made(server, "Promotion", "payments-2.3.0-production-rollback")["changeRequestRef"] == {"name": "chg-1"}
 

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import timedelta
 
 import structlog
 
@@ -129,7 +130,8 @@ def _unplanned(
 
 
 log = structlog.get_logger()
-_ATTEMPTS = 3
+_PAUSES = tuple(timedelta(seconds=each) for each in (0, 0, 0, 0.1, 0.2, 0.4, 0.8, 1.6))
+"""Before each attempt. After an edit, a controller writes the status of a workload many times in a row."""
 
 
 async def reclaim_fields(
@@ -145,7 +147,8 @@ async def reclaim_fields(
         return
     ignored = IgnoredFields(drift_ignored_fields(effective.spec) if effective is not None else ())
     additions = accepted_additions(effective.spec if effective is not None else None, deps.options.additions)
-    for _ in range(_ATTEMPTS):
+    for pause in _PAUSES:
+        await deps.clock.sleep(pause)
         try:
             await _reclaim_once(deps, namespace, last_revision, ignored, additions)
         except ConflictError:
