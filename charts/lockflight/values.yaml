@@ -21,7 +21,7 @@ serviceAccount:
 
 settings:
   # "engine" runs Helm's actions in one long-running process. "program" starts the helm program for each of them, which is
-  # slower. The operator also does this, with a warning in its log, if the engine does not start.
+  # slower, and cannot deploy Rollouts or follow spec.helm of an Environment.
   helmEngine: engine
   # Maximum number of concurrent Helm actions.
   helmConcurrency: 4

@@ -17,6 +17,7 @@ from lockflight.adapters.cluster_tokens import ClusterTokens
 from lockflight.adapters.clusters import Connections
 from lockflight.adapters.events import EventPoster
 from lockflight.adapters.helm import HelmCli
+from lockflight.adapters.helm_engine import find_engine
 from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.adapters.images import ImageRegistries
 from lockflight.adapters.kube import KubeAdmission, KubeCluster, KubeListing
@@ -214,6 +215,7 @@ async def operator(
                 page_address=settings.page_address,
                 persons=persons,
                 metrics_servers=settings.metrics_servers,
+                helm_program=not _engine(settings),
             ),
         )
         queue = WorkQueue(
@@ -284,6 +286,11 @@ def _retention(settings: Settings) -> Retention:
     return Retention(timedelta(days=settings.archive_cluster_days), timedelta(days=settings.archive_days))
 
 
+def _engine(settings: Settings) -> str:
+    """The name of the Helm engine; empty if the helm program is used."""
+    return "helm-engine" if settings.helm_engine == "engine" and find_engine("helm-engine") else ""
+
+
 def _helm(
     settings: Settings,
     clock: Clock,
@@ -303,7 +310,7 @@ def _helm(
         environment,
         client,
         clock,
-        engine="helm-engine" if settings.helm_engine == "engine" else "",
+        engine=_engine(settings),
         concurrency=settings.helm_concurrency,
         history_max=settings.history_max,
         check_lease=check,

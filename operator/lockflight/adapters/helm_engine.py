@@ -1,6 +1,6 @@
-"""Runs helm commands in one long-running process, ``helm-engine``, or with the helm program if that does not start.
+"""Runs helm commands in one long-running process, ``helm-engine``, or with the helm program.
 
-The engine takes the same arguments as the program and gives the same answers. See tools/helm-engine.
+The program ignores parts of a plan, so it never stands in for an engine that fails. See tools/helm-engine.
 """
 
 import asyncio
@@ -10,6 +10,7 @@ import signal
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ from lockflight.adapters.process import (
     stopped_with_parent,
     with_limited_memory,
 )
+from lockflight.ports.errors import UnreachableError
 
 log = structlog.get_logger()
 
@@ -39,6 +41,20 @@ Approve = Callable[[Sequence[Mapping[str, Any]]], str | None]
 """Returns why Helm may not apply these objects; None if it may."""
 
 
+@cache
+def find_engine(name: str) -> str | None:
+    """The path of the engine; None if it is not installed. A process gets one answer, for all clusters."""
+    try:
+        return program(name)
+    except FileNotFoundError as error:
+        log.warning(
+            "the Helm engine is not installed, so the helm program is used, which cannot deploy Rollouts or follow "
+            "spec.helm. To choose it without this warning, set settings.helmEngine: program in the operator's chart",
+            error=str(error),
+        )
+        return None
+
+
 class HelmCommands:
     """Charts are rendered by processes without credentials, without a network, and with limited memory."""
 
@@ -49,14 +65,12 @@ class HelmCommands:
         self._environment = environment
         # The engine needs as much to start as the program.
         self._memory = HelmMemory(self._helm, environment.isolated(), environment.scratch)
-        self._engine: str | None = None
-        self._cluster: HelmEngine | None = None
+        self._engine = find_engine(engine) if engine else None
+        self._cluster = HelmEngine(self._engine, environment.cluster(), environment.scratch) if self._engine else None
         self._idle_renderers: list[HelmEngine] = []
         self._renderers: list[HelmEngine] = []
         self._retirements: dict[HelmEngine, asyncio.TimerHandle] = {}
         self._closing: set[asyncio.Task[None]] = set()
-        if engine:
-            self._use(engine)
 
     async def act(
         self,
@@ -78,6 +92,8 @@ class HelmCommands:
         ``separate_process``: in a process of its own, after it was interrupted together with others.
 
         ``engine_args``: further arguments that the helm program does not have.
+
+        Raises EngineError.
         """
         if self._cluster is not None and self._engine is not None:
             limit = await self._memory.limit()
@@ -93,8 +109,6 @@ class HelmCommands:
                     listed_version=listed_version,
                     approve=approve,
                 )
-            except EngineError as problem:
-                self._use_program_from_now_on(str(problem))
             finally:
                 if separate_process:
                     await finish_despite_cancellation(engine.close())
@@ -107,13 +121,13 @@ class HelmCommands:
         )
 
     async def render(self, args: Sequence[str], *, folder: Path, seconds: float, max_out: int) -> Finished:
-        """Run ``helm template``. Each process renders one chart at a time, so that a chart can exhaust only its own."""
+        """Run ``helm template``. Raises EngineError.
+
+        Each process renders one chart at a time, so that a chart can exhaust only its own.
+        """
         memory = await self._memory.limit()
         if self._engine is not None:
-            try:
-                return await self._render(args, seconds=seconds, max_out=max_out, memory=memory)
-            except EngineError as problem:
-                self._use_program_from_now_on(str(problem))
+            return await self._render(args, seconds=seconds, max_out=max_out, memory=memory)
         return await run(
             [self._helm, *args],
             env=self._environment.isolated(),
@@ -158,23 +172,6 @@ class HelmCommands:
         self._closing.add(closing)
         closing.add_done_callback(self._closing.discard)
 
-    def _use(self, engine: str) -> None:
-        try:
-            self._engine = program(engine)
-        except FileNotFoundError as problem:
-            self._use_program_from_now_on(str(problem))
-            return
-        self._cluster = HelmEngine(self._engine, self._environment.cluster(), self._environment.scratch)
-
-    def _use_program_from_now_on(self, reason: str) -> None:
-        """Use the program until the operator is started again."""
-        self._engine = self._cluster = None
-        log.warning(
-            "the Helm engine does not start: the slower helm program is used instead. To choose it without this "
-            "warning, set settings.helmEngine: program in the operator's chart",
-            error=reason,
-        )
-
 
 _START_SECONDS: Final = 60.0
 """The engine starts in 0.1 s. This is for machines on which everything else starts at the same time."""
@@ -185,8 +182,8 @@ _PROTOCOL: Final = 3
 """An engine with another protocol might apply something without asking."""
 
 
-class EngineError(Exception):
-    """The engine cannot be started. The message says why."""
+class EngineError(UnreachableError):
+    """The engine cannot be started. That is an outage: the command has not begun, and is tried again."""
 
 
 @dataclass(slots=True, eq=False)
@@ -304,9 +301,19 @@ class HelmEngine:
         async with self._starting:
             if self._process is None or self._process.ended:
                 # Whoever is canceled meanwhile leaves a process for the next command.
-                await finish_despite_cancellation(self._start(memory))
+                await finish_despite_cancellation(self._start_or_retry(memory))
             assert self._process is not None  # noqa: S101  it has started
             return self._process
+
+    async def _start_or_retry(self, memory: int | None) -> None:
+        with suppress(EngineError):
+            await self._start(memory)
+            return
+        try:
+            await self._start(memory)
+        except EngineError as error:
+            msg = f"the Helm engine does not start ({error}): if that lasts, check the operator's memory and image"
+            raise EngineError(msg) from error
 
     async def _start(self, memory: int | None) -> None:
         try:

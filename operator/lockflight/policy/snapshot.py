@@ -245,6 +245,8 @@ class Snapshot:
     """For what people are shown: the ticket is assumed to say what it said last. Never set it for a decision."""
     tool_problem: PlanProblem | None = None
     """Why Argo CD or Flux cannot deploy the plan. Only read until the promotion starts."""
+    helm_program: bool = False
+    """Whether the helm program would apply the plan, instead of the Helm engine."""
 
     @property
     def change(self) -> ChangeRequest | None:

@@ -152,7 +152,7 @@ class Helm(Protocol):
 
         Fails before anything is applied if Helm would apply anything else than ``job.approved``.
 
-        Raises CacheError if it could not begin.
+        Raises CacheError or UnreachableError if it could not begin.
         """
         ...
 

@@ -2,7 +2,9 @@
 
 import asyncio
 import os
+import sys
 from collections.abc import AsyncIterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -11,6 +13,7 @@ from structlog.testing import capture_logs
 
 from lockflight.adapters.helm_engine import EngineError, HelmCommands, HelmEngine
 from lockflight.adapters.helm_program import HelmEnvironment
+from lockflight.ports.errors import UnreachableError
 from tests.unit.adapters.test_hostile_charts import NOTHING, packed
 from tests.unit.charts.helm import HELM
 
@@ -62,15 +65,50 @@ async def test_the_reason_of_a_failed_start_is_reported(tmp_path: Path) -> None:
         await HelmEngine(str(ENGINE), env, tmp_path).run(["test"], seconds=60)
 
 
-@pytest.mark.parametrize("engine", ["no-such-program", "false"])
-async def test_without_an_engine_the_helm_program_is_used(tmp_path: Path, engine: str) -> None:
+async def test_without_an_engine_the_helm_program_is_used(tmp_path: Path) -> None:
     (tmp_path / "chart.tgz").write_bytes(packed(templates__x_yaml=NOTHING))
     args = ["template", "shop-app", str(tmp_path / "chart.tgz")]
     with capture_logs() as logs:
-        commands = HelmCommands(str(HELM), HelmEnvironment(tmp_path, "none"), engine)
+        commands = HelmCommands(str(HELM), HelmEnvironment(tmp_path, "none"), "no-such-program")
         done = await commands.render(args, folder=tmp_path, seconds=60, max_out=10_000)
     assert b"kind: ConfigMap" in done.out
     assert any("set settings.helmEngine: program" in entry["event"] for entry in logs)
+
+
+def flaky_engine(folder: Path, failures: int) -> HelmCommands:
+    """Its first starts fail. After that, it answers each command with its arguments. The helm program says nothing."""
+    script = folder / "engine"
+    script.write_text(
+        f"""#!{sys.executable} -S
+import json, sys
+with open({str(folder / "starts")!r}, "a") as starts:
+    starts.write("x")
+    if starts.tell() <= {failures}:
+        sys.exit("Error: no memory")
+print(json.dumps({{"protocol": 3}}), flush=True)
+for request in map(json.loads, sys.stdin):
+    print(json.dumps({{"id": request["id"], "output": " ".join(request["args"])}}), flush=True)
+"""
+    )
+    script.chmod(0o755)
+    return HelmCommands("true", HelmEnvironment(folder, "none"), str(script))
+
+
+async def test_a_failed_start_is_repeated(tmp_path: Path) -> None:
+    commands = flaky_engine(tmp_path, failures=1)
+    assert (await commands.render(["template"], folder=tmp_path, seconds=60, max_out=100)).out == b"template"
+    await commands.close()
+
+
+async def test_an_engine_that_does_not_start_is_an_outage_and_never_replaced(tmp_path: Path) -> None:
+    commands = flaky_engine(tmp_path, failures=4)
+    upgrade = partial(commands.act, ["upgrade"], seconds=60, before=lambda: None, engine_args=["--no-wait-for=Job/*"])
+    with pytest.raises(UnreachableError, match=r"does not start \(no memory\)"):
+        await commands.render(["template"], folder=tmp_path, seconds=60, max_out=100)
+    with pytest.raises(UnreachableError):
+        await upgrade()
+    assert (await upgrade()).out == b"upgrade --no-wait-for=Job/*"
+    await commands.close()
 
 
 async def test_an_engine_of_another_version_is_not_used(tmp_path: Path) -> None:

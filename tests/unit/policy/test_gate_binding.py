@@ -8,8 +8,8 @@ from lockflight.api import reasons
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL
 from lockflight.api.promotion import Outcome
 from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Revision
-from tests.unit.policy.builders import NOW, environment, revision, verdict, world
+from lockflight.policy.terms.plan import HelmStatus, PlannedCanary, PlanProblem, Revision
+from tests.unit.policy.builders import NOW, environment, hours, planned, promotion, revision, verdict, world
 
 BOUND = {STACK_LABEL: "payments", ENVIRONMENT_LABEL: "production", TIER_LABEL: "Production"}
 
@@ -107,3 +107,28 @@ def test_an_environment_below_its_minimum_lists_every_problem() -> None:
     assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.ENVIRONMENT_INVALID)
     assert "production" in found.message
     assert "soak is short; qa is absent" in found.message
+
+
+@pytest.mark.parametrize(
+    ("helm", "canary", "named"),
+    [
+        ({"noWaitFor": ["Job/*"]}, None, "spec.helm.noWaitFor"),
+        ({"unknownFields": "Ignore"}, None, "spec.helm.unknownFields"),
+        (None, "Rollout/app", "Rollout/app"),
+        ({"unknownFields": "Refuse"}, "Canary/app", None),
+    ],
+)
+def test_the_helm_program_deploys_no_plan_that_it_would_not_follow(
+    helm: dict[str, object] | None, canary: str | None, named: str | None
+) -> None:
+    plan = planned()
+    canaries = (PlannedCanary(canary, "", hours(1)),) if canary else ()
+    plan = replace(plan, components=(replace(plan.components[0], canaries=canaries),))
+    s = world(environment=environment(helm=helm), plan=plan)
+    assert verdict(reasons.BINDING, s).open
+
+    s = replace(s, helm_program=True)
+    found = verdict(reasons.BINDING, s)
+    assert found.reason == (reasons.HELM_ENGINE_REQUIRED if named else reasons.PASSED)
+    assert (named or "") in found.message
+    assert verdict(reasons.BINDING, replace(s, promotion=promotion(action="Rollback"))).open

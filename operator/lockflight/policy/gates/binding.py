@@ -4,8 +4,9 @@ from collections.abc import Collection, Mapping
 from datetime import datetime
 
 from lockflight.api import reasons
-from lockflight.api.address import namespace_in
+from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
+from lockflight.api.deployer import tool_in
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.plans.canary_problems import unsupported_canaries
@@ -77,6 +78,12 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(s.tool_problem.reason, s.tool_problem.message, now + RECHECK_INTERVAL)
     if canary_problem := _canary_problem(inputs, s.plan):
         return waiting(reasons.CANARY_UNSUPPORTED, canary_problem)
+    if ignored := _ignored_by_helm_program(inputs, s.plan):
+        return waiting(
+            reasons.HELM_ENGINE_REQUIRED,
+            f"the operator uses the helm program, which cannot follow {join_names(ignored, 5)}: the platform team sets "
+            "settings.helmEngine: engine in the operator's chart, with an image that contains helm-engine",
+        )
     unmanaged = _unmanaged_release(s.plan, s.revisions, inputs.release.spec.adopted_helm_releases())
     if unmanaged is not None:
         return waiting(
@@ -109,6 +116,20 @@ def _canary_problem(inputs: GateInput, plan: Plan) -> str:
     if inputs.rollback or is_deployed(plan, inputs.snapshot.revisions):
         return ""
     return next(unsupported_canaries(plan, inputs.effective.spec), "")
+
+
+def _ignored_by_helm_program(inputs: GateInput, plan: Plan) -> list[str]:
+    """The parts of the plan that only the Helm engine carries out. They never keep people from going back."""
+    spec = inputs.effective.spec
+    by_helm = tool_in(spec.deployer, cluster_of(plan.namespace)) is None
+    if not (inputs.snapshot.helm_program and by_helm) or inputs.rollback or inputs.removal:
+        return []
+    ignored = [each.name for part in plan.components for each in part.canaries if each.name.startswith("Rollout/")]
+    if spec.helm is not None and spec.helm.no_wait_for:
+        ignored.append("spec.helm.noWaitFor")
+    if spec.helm is not None and spec.helm.unknown_fields == "Ignore":
+        ignored.append("spec.helm.unknownFields")
+    return ignored
 
 
 def _unmanaged_release(plan: Plan, revisions: tuple[Revision, ...], adopted: Collection[str]) -> str | None:

@@ -85,6 +85,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
     snapshot = Snapshot(
         stack=stack,
         rights=Rights(persons=context.options.persons),
+        helm_program=context.options.helm_program,
         unreadable={
             kind: problem
             for kind, of in changes_by_promotion.items()

@@ -49,6 +49,8 @@ class Options:
     """What the platform's profiles add to pods."""
     metrics_servers: tuple[MetricsServer, ...] = ()
     """The servers that analyses may ask."""
+    helm_program: bool = False
+    """Whether the helm program applies releases, instead of the Helm engine."""
 
     @property
     def own(self) -> frozenset[str]:
