@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from pydantic import ConfigDict, Field
 
 from lockflight.api import legacy
+from lockflight.api.authorization import ApprovalIndexes
 from lockflight.api.ballots import (
     MissingStatement,
     RoleCounts,
@@ -488,6 +489,14 @@ class Use(Schema):
     rolled_back_by: ObjectName | None = Field(
         None, description="The Promotion that was started under another change to return to an earlier release."
     )
+    approvals: ApprovalIndexes | None = Field(
+        None,
+        description="Indexes of the approvals that opened gate ChangeControl, in any cluster. Absent if an older "
+        "operator started the promotion.",
+    )
+    earlier_reviews: int | None = Field(
+        None, description="The number of reviews that the change had at that time. They no longer count."
+    )
 
     @property
     def failed_later(self) -> bool:
@@ -622,6 +631,9 @@ class ChangeRequestStatus(Schema):
     change_system: ChangeSystemUse | None = None
     tickets: TicketRecords = Field((), description="One ticket for each plan, oldest first.")
     in_use: bool = Field(False, description="True in phases Implement and Review. The change cannot be deleted then.")
+    counted_approvals: ApprovalIndexes | None = Field(
+        None, description="For an activity: indexes of the approvals that count, or that counted when it began."
+    )
 
 
 class ChangeRequest(Restorable):

@@ -7,6 +7,7 @@ from pydantic import BeforeValidator, ConfigDict, Field
 
 from lockflight.api import legacy
 from lockflight.api.analysis import Analyses, Analysis, WatchStatus
+from lockflight.api.authorization import Authorization
 from lockflight.api.ballots import (
     MAX_ROLES,
     RoleCounts,
@@ -451,6 +452,7 @@ class PromotionStatus(Schema):
     finished_at: Time | None = Field(None, description="When the promotion reached a final phase.")
     in_use: bool = Field(False, description="True while the promotion runs. It cannot be deleted then.")
     history: Annotated[tuple[HistoryEntry, ...], Field(max_length=32)] = ()
+    authorization: Authorization | None = None
 
 
 class Promotion(Restorable):

@@ -10,6 +10,7 @@ from typing import Any, Final
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.analysis import Analysis, AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction, AuditSubject
+from lockflight.api.authorization import Authorization
 from lockflight.api.change_records import Review, Submission
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import GROUP, Decision, Meta, Schema, find
@@ -21,6 +22,7 @@ from lockflight.api.tickets import TicketApproval, TicketRecord, TicketStage
 from lockflight.policy.analysis.measuring import describe_analysis
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
+from lockflight.policy.changes.authorization import counted_approvals
 from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.emergency import open_debts
@@ -67,6 +69,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
         "removes": list(removes),
         "mayReplace": list(release.spec.replace or ()) if release else None,
         "verdicts": _verdicts(promotion),
+        "authorization": status.authorization.dump() if status.authorization else None,
         "change": _change_facts(_without_other_stacks(change, stack))
         if change is not None and status.change == change_name_in_stack(change, stack)
         else None,
@@ -227,6 +230,9 @@ def change_entries(change: ChangeRequest) -> Iterator[AuditEntry]:
     if activity_was_started(change):
         schedule = change.spec.schedule.dump() if change.spec.schedule else None
         facts = _change_facts(change) | {"schedule": schedule}
+        if status.counted_approvals is not None:
+            counted = counted_approvals(change, status.counted_approvals)
+            facts["authorization"] = Authorization(change_type=change.spec.type, approvals=counted).dump()
         yield AuditEntry(AuditAction.STARTED, subject, facts=_without_empty_values(facts))
     for index, review in enumerate(status.review):
         yield _entry_of_person(AuditAction.REVIEWED, subject, "review", index, review)

@@ -34,7 +34,15 @@ from lockflight.api.changerequest import Approval
 from lockflight.api.common import Decision, RoleCount
 from lockflight.api.delegation import Delegation
 from lockflight.api.promotion import Attestation
-from lockflight.policy.approvals.required import Count, has_quorum, is_certainly, is_person, same_person, why_barred
+from lockflight.policy.approvals.required import (
+    Count,
+    assign_roles,
+    has_quorum,
+    is_certainly,
+    is_person,
+    same_person,
+    why_barred,
+)
 from lockflight.policy.calendar.windows import FOREVER
 from lockflight.policy.terms.persons import BUILT_IN, Kind, Persons
 from lockflight.policy.terms.rights import APPROVAL_ROLES, APPROVE, DEPUTIZE, RELAY, NamedRight, Question, Rights
@@ -184,7 +192,15 @@ class Ballot(Generic[E]):
             for index in approvals
             if index in objections
         }
+        filled, required = assign_roles(distinct, self.needs), {need.role for need in self.needs}
+        # Whoever approves beyond the required number counts, too.
+        index_of_voter: dict[str, int] = {}
+        for index in (index for index in approvals if index not in objections):
+            person, role = voter[_decider(entries[index])], entries[index].role
+            if role in required and filled.get(person, role) == role:
+                index_of_voter.setdefault(person, index)
         return Count(
+            counted=tuple(index_of_voter.values()),
             needs=tuple(self.needs),
             by_role={role: tuple(sorted(people)) for role, people in by_role.items()},
             complete=bool(self.needs) and not rejected and has_quorum(distinct, self.needs),

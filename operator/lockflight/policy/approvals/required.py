@@ -42,11 +42,14 @@ class Count:
     """The same as ``ignored``, as data."""
     next_expiry: datetime | None = None
     """If not complete, when the next approval expires."""
+    counted: tuple[int, ...] = ()
+    """The indexes of the approvals that count: one for each person, in the required role that the person fills."""
 
     @property
     def people(self) -> tuple[str, ...]:
-        """Everyone whose approval counts, without duplicates."""
-        people_by_name = {same_person(person): person for people in self.by_role.values() for person in people}
+        """Everyone whose approval counts in a required role, without duplicates."""
+        roles = [need.role for need in self.needs] or self.by_role
+        people_by_name = {same_person(person): person for role in roles for person in self.by_role.get(role, ())}
         return tuple(sorted(people_by_name.values()))
 
     @property
@@ -90,7 +93,12 @@ def merge_role_counts(rules: Iterable[Sequence[RoleCount]]) -> tuple[RoleCount, 
 
 
 def has_quorum(by_role: Mapping[str, Sequence[str]], needs: Sequence[RoleCount]) -> bool:
-    """Whether different people can fill every required role.
+    """Whether different people can fill every required role."""
+    return len(assign_roles(by_role, needs)) == sum(need.count for need in needs)
+
+
+def assign_roles(by_role: Mapping[str, Sequence[str]], needs: Sequence[RoleCount]) -> Mapping[str, str]:
+    """The role that each person fills, for as many of the required approvals as possible.
 
     Each person counts once, in whichever role helps most: this is a maximum bipartite matching by augmenting paths.
     """
@@ -107,7 +115,9 @@ def has_quorum(by_role: Mapping[str, Sequence[str]], needs: Sequence[RoleCount])
                 return True
         return False
 
-    return all(seat(seat_index, set()) for seat_index in range(len(seats)))
+    for seat_index in range(len(seats)):
+        seat(seat_index, set())
+    return {person: seats[seat_index] for person, seat_index in seat_of_person.items()}
 
 
 # Approval of an environment's own rules (spec.governance).

@@ -15,6 +15,8 @@ from lockflight.api.ballots import (
 )
 from lockflight.api.change_records import first_seen
 from lockflight.api.changerequest import (
+    BEGUN,
+    ENDED,
     Approval,
     ChangePhase,
     ChangeRequest,
@@ -139,6 +141,7 @@ def change_status(
     keeps_summary = not may_start and summary == change.status.approvals_summary
     # With the plans of only some environments, the risk would be too low.
     is_risk_known = {plan.environment for plan in change.status.plans} >= set(effective_environments)
+    is_planned_activity = change.spec.activity is not None and change.status.phase not in (*BEGUN, *ENDED)
     return Assessment(
         change.status.with_fields(
             observed_generation=generation,
@@ -152,6 +155,7 @@ def change_status(
             required_approvals=roles_required(change.status) if keeps_summary else needs[:MAX_ROLES],
             missing_approvals=missing,
             uncounted_approvals=uncounted,
+            counted_approvals=count.counted if is_planned_activity else change.status.counted_approvals,
             missing_statements=statements or None,
             approvals_summary=summary or None,
             waits_for=waits_for[:512] if not verdict.phase.ended else None,
@@ -168,16 +172,17 @@ def _open_decisions(
     if change.status.plan_digest is None:
         # Whether an approval is for this plan will only be known with the plan.
         return (), ()
+    # Between two environments or attempts, the plan may have changed, or an approver may have left.
+    asks = state.awaits_approval or (state.phase is ChangePhase.IMPLEMENT and state.approved is None)
+    missing = count.missing_counts() if asks and may_start else ()
     if ratified is not None and owes_ratification(change):
         # An approval of the emergency itself has counted, although it is no ratification.
         own = {need.role for need in count.needs}
         uncounted = (e for e in ratified.uncounted if e.reason is not UncountedReason.BARRED or e.role not in own)
-        return ratified.count.missing_counts(), tuple(uncounted)
+        return merge_role_counts([missing, ratified.count.missing_counts()])[:MAX_ROLES], tuple(uncounted)
     if not may_start:
         return (), count.uncounted if state.phase is ChangePhase.EXPIRED else ()
-    # Between two environments or attempts, the plan may have changed, or an approver may have left.
-    asks = state.awaits_approval or (state.phase is ChangePhase.IMPLEMENT and state.approved is None)
-    return count.missing_counts() if asks else (), count.uncounted
+    return missing, count.uncounted
 
 
 def _may_start(change: ChangeRequest, phase: ChangePhase, count: Count, promotions: Sequence[Promotion]) -> bool:

@@ -71,6 +71,11 @@ def refuse_emergency(change: ChangeRequest, environment: str, rule: EmergencyTer
     return None
 
 
+def may_skip_metrics(rule: EmergencyTerms) -> bool:
+    """Return whether an emergency may do without metrics. A rule that waives the soak, with its metrics, does, too."""
+    return Bypass.SOAK in rule.bypass
+
+
 def check_emergency(
     change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment], now: datetime
 ) -> Verdict | None:
@@ -164,6 +169,9 @@ def _subjects(change: ChangeRequest, entry: TemporaryAccess, persons: Persons) -
     return frozenset(each for each in map(rbac_subject, entry.subjects) if each not in refused)
 
 
+APPROVER: Final = "an approver of the emergency itself"
+"""Why somebody cannot ratify it."""
+
 Key = tuple[str, str | None, str | None]
 
 _TIME_GATES: Final = frozenset({Bypass.CADENCE, Bypass.CHANGE_WINDOW})
@@ -247,7 +255,7 @@ def ratification_state(
     rule = merge_emergency_terms(rules)
     if rule is None or not rule.ratify:
         return None
-    approvers = dict.fromkeys(_emergency_approvers(change, rule.approvals), "an approver of the emergency itself")
+    approvers = dict.fromkeys(emergency_approvers(change, rule.approvals), APPROVER)
     ballot = replace(
         approvals, needs=rule.ratify, barred={**approvers, **approvals.barred}, valid_for=None, closes=None
     )
@@ -267,13 +275,45 @@ def missing_ratifying_roles(change: ChangeRequest, ratification: Ratification | 
     return tuple(need for need in ratification.count.needs if need.role in missing)
 
 
-def _emergency_approvers(change: ChangeRequest, needs: Sequence[RoleCount]) -> frozenset[str]:
-    """Return everybody who approved the emergency, including deputies and those whom they represented."""
-    roles = {need.role for need in needs}
-    entries = [e for e in change.status.approvals if e.role in roles and e.decision == "Approved"]
+def emergency_approvers(change: ChangeRequest, needs: Sequence[RoleCount] = ()) -> frozenset[str]:
+    """Return everybody whose approval counted for a start, including deputies and those whom they represented.
+
+    Older operators did not record that. Then it is who had approved by that time, in the roles of ``needs``.
+    """
+    status = change.status
+    roles = {need.role for need in needs or status.required_approvals or ()}
+    indexes: set[int] = set()
+    for use in status.used_by:
+        if use.approvals is not None or use.rollback:
+            indexes.update(use.approvals or ())
+            continue
+        earlier = {seen.index for seen in status.observed if seen.at <= use.at}
+        indexes.update(
+            index
+            for index, entry in enumerate(status.approvals)
+            if entry.role in roles and entry.decision == "Approved" and (index in earlier or not earlier)
+        )
+    entries = [status.approvals[index] for index in indexes]
     # The connector relays for everybody, so it is not one of them.
     people = (person for e in entries for person in (None if e.ticket else e.by, e.on_behalf_of))
     return frozenset(same_person(person) for person in people if person)
+
+
+def count_without_ratifiers(change: ChangeRequest, ballot: Ballot[Approval], rights: Rights, now: datetime) -> Count:
+    """Count the approvals for a start. If an emergency's earlier approvers are still enough, only they count.
+
+    Where one board approves and ratifies, the others have ratified, and a second start must not take that away.
+    """
+    if is_emergency(change) and (approvers := emergency_approvers(change, ballot.needs)):
+        ratifying = {
+            index: "ratifies the emergency"
+            for index, entry in enumerate(ballot.entries)
+            if not is_among(entry.on_behalf_of or entry.by or "", approvers, rights.persons)
+        }
+        count = replace(ballot, void={**ratifying, **ballot.void}).count(rights, now)
+        if count.complete:
+            return count
+    return ballot.count(rights, now)
 
 
 def settle_debts(
@@ -338,7 +378,7 @@ def _accepting_review(
     persons: Persons,
 ) -> Review | None:
     """Return the review that accepts the debt, by a ratifying role and not by an approver of the emergency."""
-    barred = _emergency_approvers(change, rule.approvals) if rule else frozenset()
+    barred = emergency_approvers(change, rule.approvals if rule else ())
     accepted = (
         entry
         for entry in reviewed

@@ -32,8 +32,10 @@ from lockflight.policy.approvals.required import (
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
 from lockflight.policy.changes.emergency import (
+    APPROVER,
     acceptance,
     describe_debt,
+    emergency_approvers,
     next_due_date,
     open_debts,
     overdue_debts,
@@ -475,14 +477,11 @@ def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator
     status = change.status
     if status.plan_digest is None or status.observed_generation != change.metadata.generation:
         return
-    barred = barred_from_approving(change, release)
+    barred = ratifying = barred_from_approving(change, release)
     due = change.spec.schedule.end if change.spec.schedule else None
     if owes_ratification(change):
         due = min(debt.due_by for debt in status.debts if debt.settled_by is None)
-        approving_roles = {need.role for need in status.required_approvals or ()}
-        approvers = (e for e in status.approvals if e.role in approving_roles and e.decision == "Approved")
-        names = (same_person(name) for entry in approvers for name in (entry.by, entry.on_behalf_of) if name)
-        barred = {**dict.fromkeys(names, "an approver of the emergency itself"), **barred}
+        ratifying = {**dict.fromkeys(emergency_approvers(change), APPROVER), **barred}
     elif status.required_approvals is None and status.phase not in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD):
         return
     uncounted = {each.index for each in status.uncounted_approvals or ()}
@@ -493,9 +492,19 @@ def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator
         for key, (index, entry) in latest.items()
         if entry.decision != "Withdrawn" and index not in uncounted and (entry.generation, entry.plan_digest) == current
     ]
+    approving = roles_for_next_start(change)
     for need in roles_asked(status):
         decided = frozenset(person for person, role in counted if role == need.role)
-        yield DecisionRequest(need.role, APPROVE, need.count, barred, decided, due)
+        excluded = barred if need.role in approving else ratifying
+        yield DecisionRequest(need.role, APPROVE, need.count, excluded, decided, due)
+
+
+def roles_for_next_start(change: ChangeRequest) -> frozenset[str]:
+    """The roles that are asked because a change in implementation is no longer approved, and not to ratify it."""
+    status, approved = change.status, find(change.status.conditions, reasons.APPROVED)
+    if status.phase is not ChangePhase.IMPLEMENT or (approved is not None and approved.status == "True"):
+        return frozenset()
+    return frozenset(need.role for need in roles_asked(status)) & {need.role for need in roles_required(status)}
 
 
 def roles_asked(status: ChangeRequestStatus | RuleStatus | StandardChangeStatus) -> tuple[RoleCount, ...]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
+from lockflight.api.authorization import Authorization
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
 from lockflight.api.freezewindow import FreezeWindow, OnRunning
@@ -12,7 +13,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.calendar.freezes import FreezeStatus, freeze_name, freezes_for_target
+from lockflight.policy.calendar.freezes import FreezeStatus, freeze_key, freeze_name, freezes_for_target
 from lockflight.policy.calendar.windows import Target, critical_freezes
 from lockflight.policy.changes.hotfix import counts_as_hotfix
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
@@ -131,16 +132,20 @@ def freeze_permits(s: Snapshot, freeze: FreezeWindow, now: datetime) -> bool:
     return override is not None and override.granted
 
 
-def overridden_freezes(s: Snapshot, now: datetime) -> tuple[FreezeWindow, ...]:
-    """Return the active freezes that the promotion overrides. Each override goes into the audit trail."""
+def active_freezes(s: Snapshot, now: datetime) -> tuple[FreezeWindow, ...]:
+    """Return the freezes that cover the promotion's target now. An invalid one always does."""
     target = promotion_target(s)
     if target is None:
         return ()
     freezes = freezes_for_promotion(s, target, now)
-    candidates = [*(occurrence.freeze for occurrence in freezes.active), *(broken.freeze for broken in freezes.invalid)]
+    return (*(occurrence.freeze for occurrence in freezes.active), *(broken.freeze for broken in freezes.invalid))
+
+
+def overridden_freezes(s: Snapshot, now: datetime) -> tuple[FreezeWindow, ...]:
+    """Return the active freezes that the promotion overrides. Each override goes into the audit trail."""
     return tuple(
         f
-        for f in candidates
+        for f in active_freezes(s, now)
         if not freeze_exempts(s, f, now) and (o := freeze_override(s, f, now)) is not None and o.granted
     )
 
@@ -154,10 +159,16 @@ def aborting_freeze(s: Snapshot, now: datetime) -> str | None:
     return None
 
 
-def override_record(change: ChangeRequest, freeze: FreezeWindow, promotion: Promotion) -> AuditEntry:
-    """Return the audit entry that ``promotion`` overrides ``freeze``, written once for each pair."""
+def override_record(
+    change: ChangeRequest, freeze: FreezeWindow, promotion: Promotion, permit: Authorization | None = None
+) -> AuditEntry:
+    """Return the audit entry that ``promotion`` overrides ``freeze``, written once for each pair.
+
+    It names the approvals that did so according to ``permit``, or else to the promotion's status.
+    """
     override, meta = change.spec.freeze_override, freeze.metadata
-    count = [entry for entry in change.status.approvals if entry.decision == "Approved"]
+    permit = permit or promotion.status.authorization or Authorization()
+    indexes = {index for each in permit.freezes if each.freeze == freeze_key(freeze) for index in each.overridden_by}
     return AuditEntry(
         AuditAction.OVERRIDDEN,
         AuditSubject(kind="FreezeWindow", namespace=meta.namespace, name=meta.name, uid=meta.uid),
@@ -169,6 +180,6 @@ def override_record(change: ChangeRequest, freeze: FreezeWindow, promotion: Prom
             "environment": promotion.spec.environment_ref.name,
             "promotion": promotion.metadata.name,
             "release": promotion.spec.release_ref.name,
-            "approvals": [{"role": entry.role, "by": entry.by or ""} for entry in count],
+            "approvals": [each.dump() for each in permit.approvals or () if each.index in indexes],
         },
     )

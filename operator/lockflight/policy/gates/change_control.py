@@ -1,6 +1,7 @@
 """Gate ChangeControl: an approved change of an accepted type permits this release in this environment."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -15,7 +16,7 @@ from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.changes.bulk import why_not_approved
 from lockflight.policy.changes.change import current_uses, observed_approvals
-from lockflight.policy.changes.emergency import is_emergency, refuse_emergency
+from lockflight.policy.changes.emergency import count_without_ratifiers, is_emergency, refuse_emergency
 from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
@@ -221,14 +222,15 @@ def _approved(
     normal = merge_role_counts(
         [normal_change_approvals(rule, risk), hotfix_approvals(change, [inputs.snapshot.calendar])]
     )
-    count = change_approvals_for_target(
+    ballot = change_approvals_for_target(
         inputs.snapshot,
         change,
         emergency.approvals if emergency is not None else normal,
         status.plan_digest if current else None,
         risk=risk,
         base=change_base(status.plans, {} if already_used else {environment: running_base(inputs.snapshot)}),
-    ).count(inputs.snapshot.rights, now)
+    )
+    count = count_without_ratifiers(change, ballot, inputs.snapshot.rights, now)
     ignored = f"; not counted: {', '.join(count.ignored)}" if count.ignored else ""
     if count.rejected_by:
         return denied(
@@ -269,4 +271,5 @@ def _approved(
         )
         return waiting(reasons.APPROVALS_MISSING, f"{scope}: {not_approved}")
     until = f", until {local_or_utc(count.until, zone_name(inputs.snapshot.calendar))}" if count.until else ""
-    return passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)
+    verdict = passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)
+    return replace(verdict, approvals=count.counted)

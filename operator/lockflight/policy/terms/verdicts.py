@@ -37,6 +37,8 @@ class Verdict:
     """Whether ``retry_at`` was left out because it is the time of the next regular check."""
     evidence: tuple[str, ...] = ()
     """The types of evidence that are missing, or lack a signature."""
+    approvals: tuple[int, ...] = ()
+    """The indexes of the change's approvals that open the gate."""
 
     @property
     def open(self) -> bool:

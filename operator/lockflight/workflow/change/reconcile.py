@@ -130,11 +130,12 @@ async def record_use(
     freezes: tuple[FreezeWindow, ...] = (),
     owes: tuple[Debt, ...] = (),
     covers: Coverage | None = None,
+    approvals: tuple[int, ...] | None = None,
 ) -> ChangeRequest:
     """Record that ``promotion`` uses the approval, before it deploys. It is safe to call this again.
 
-    Also records the ``freezes`` that it overrides, the debts that an emergency ``owes`` from now on, and the releases
-    that it ``covers`` at this moment.
+    Also records the ``freezes`` that it overrides, the debts that an emergency ``owes`` from now on, the releases
+    that it ``covers`` at this moment, and the indexes of the ``approvals`` that count.
 
     Raises ConflictError if the change was modified since it was read, so that a withdrawn approval is never used.
     """
@@ -146,14 +147,17 @@ async def record_use(
         at=deps.clock.now(),
         freezes=tuple(f"{f.metadata.namespace}/{f.metadata.name}" for f in freezes),
         rollback=promotion.spec.action is Action.ROLLBACK or None,
+        approvals=approvals,
+        earlier_reviews=len(change.status.review) or None,
     )
     other_uses = tuple(recorded for recorded in change.status.used_by if recorded.promotion_uid != uid)
     if promotion.status.waves:
         # The same use goes on in the next cluster.
-        before = [
-            name for recorded in change.status.used_by if recorded.promotion_uid == uid for name in recorded.freezes
-        ]
-        use = use.with_fields(freezes=tuple(dict.fromkeys((*before, *use.freezes))))
+        for before in (recorded for recorded in change.status.used_by if recorded.promotion_uid == uid):
+            use = use.with_fields(
+                freezes=tuple(dict.fromkeys((*before.freezes, *use.freezes))),
+                approvals=tuple(sorted({*(before.approvals or ()), *(approvals or ())})),
+            )
     status = {
         "used_by": (*other_uses, use),
         "debts": add_debts(change.status.debts, owes),

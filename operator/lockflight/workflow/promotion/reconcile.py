@@ -33,6 +33,7 @@ import structlog
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
+from lockflight.api.authorization import Authorization
 from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import Debt
@@ -44,6 +45,7 @@ from lockflight.api.promotion import (
 )
 from lockflight.policy.approvals.coverage import coverage_of_target
 from lockflight.policy.approvals.external import pending_steps
+from lockflight.policy.changes.authorization import approvals_of_change, authorization
 from lockflight.policy.changes.bulk import change_name_in_stack, part_for_stack
 from lockflight.policy.changes.emergency import is_emergency, new_debts
 from lockflight.policy.changes.override import overridden_freezes, override_record
@@ -266,13 +268,14 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
         msg = "all gates are open, but there is no plan"
         raise ValueError(msg)
     fencing = await deps.leadership.fence()
-    change = snapshot.change if _requires_change(snapshot) else None
+    change, now = snapshot.change if _requires_change(snapshot) else None, deps.clock.now()
+    permit = authorization(snapshot, verdicts, now)
     if change is not None:
         try:
             if snapshot.standard_change is not None:
                 await rule_objects.record_use(deps, snapshot.standard_change, change, snapshot.promotion)
-            passed_freezes = overridden_freezes(snapshot, deps.clock.now())
-            debts = _emergency_debts(snapshot, verdicts, deps.clock.now())
+            passed_freezes = () if permit.back_out else overridden_freezes(snapshot, now)
+            debts = _emergency_debts(snapshot, verdicts, now)
             change = await changes.record_use(
                 deps,
                 snapshot.bulk_change or change,
@@ -281,16 +284,17 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
                 passed_freezes,
                 debts,
                 coverage_of_target(snapshot, change),
+                approvals_of_change(verdicts),
             )
             for freeze in passed_freezes:
-                await deps.audit.seal(snapshot.stack, override_record(change, freeze, snapshot.promotion))
+                await deps.audit.seal(snapshot.stack, override_record(change, freeze, snapshot.promotion, permit))
         except GoneError as gone:
             raise ConflictError(str(gone)) from gone
         own_part = part_for_stack(change, snapshot.stack) or change
         snapshot = replace(
             snapshot, changes=(own_part,), bulk_change=change if snapshot.bulk_change is not None else None
         )
-    promotion = await _write_intent(deps, snapshot, planned.plan, verdicts, fencing)
+    promotion = await _write_intent(deps, snapshot, planned.plan, verdicts, fencing, permit)
     deps.change_writers.give_back(promotion.metadata.uid)
     read = replace(read, snapshot=replace(snapshot, promotion=promotion))
     return await _execute(deps, read, promotion, resumed=False)
@@ -314,7 +318,7 @@ def _emergency_debts(snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], now
 
 
 async def _write_intent(
-    deps: Deps, snapshot: Snapshot, plan: Plan, verdicts: tuple[NamedVerdict, ...], fencing: int
+    deps: Deps, snapshot: Snapshot, plan: Plan, verdicts: tuple[NamedVerdict, ...], fencing: int, permit: Authorization
 ) -> Promotion:
     """Write what is about to happen. Raises ConflictError if the promotion changed since the gates were evaluated."""
     promotion, now = snapshot.promotion, deps.clock.now()
@@ -338,6 +342,7 @@ async def _write_intent(
         application=snapshot.release.spec.application if snapshot.release else None,
         release_digest=snapshot.release.status.digest if snapshot.release else None,
         covers=covered_by_sign_offs(deps, snapshot),
+        authorization=permit,
         forecast=None,
         waits_for=waits_for_deployer(snapshot.effective, plan.namespace),
     )

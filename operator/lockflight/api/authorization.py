@@ -1,0 +1,54 @@
+"""What permitted a promotion to start. It is written with the intent, and sealed in the audit record of the start."""
+
+from typing import Annotated, Literal
+
+from pydantic import Field
+
+from lockflight.api.change_records import Incident
+from lockflight.api.common import ChangeType, Comment, Label, ObjectName, Schema
+from lockflight.api.tickets import TicketKey
+
+ApprovalIndexes = Annotated[tuple[int, ...], Field(max_length=32)]
+"""Entries in ``status.approvals`` of a change. That list only grows."""
+
+
+class CountedApproval(Schema):
+    """An approval that counted."""
+
+    index: int = Field(description="Index of the entry in the approvals of the change, starting at 0.")
+    role: Label = Field(description="The role in which it counted.")
+    by: ObjectName = Field(description="User who wrote the entry.")
+    on_behalf_of: ObjectName | None = Field(None, description="Person who decided, if that is somebody else.")
+    ticket: TicketKey | None = Field(None, description="Key of the ticket from which the connector relayed it.")
+    condition: Comment | None = Field(None, description="The condition under which it was given.")
+
+
+class PassedFreeze(Schema):
+    """An active freeze that did not stop the promotion."""
+
+    freeze: Annotated[str, Field(max_length=512)] = Field(description="The freeze as namespace/name.")
+    overridden_by: ApprovalIndexes = Field(
+        (), description="Indexes of the approvals that overrode it. Empty if the freeze itself exempts the promotion."
+    )
+
+
+class Authorization(Schema):
+    """What permitted the start. With several clusters: the latest start."""
+
+    change_type: ChangeType | None = Field(None, description="Type of the change that was used, if one is required.")
+    incident: Incident | None = Field(None, description="For an emergency: its incident.")
+    back_out: Literal[True] | None = Field(
+        None, description="true: a rollback under the change that it reverts, on the approvals of that deployment."
+    )
+    approvals: Annotated[tuple[CountedApproval, ...], Field(max_length=32)] | None = Field(
+        None, description="The approvals that counted. Absent for the rollback of what an older operator deployed."
+    )
+    freezes: Annotated[tuple[PassedFreeze, ...], Field(max_length=64)] = Field(
+        (), description="Active freezes that did not stop it."
+    )
+    skipped: Annotated[tuple[Annotated[str, Field(max_length=32)], ...], Field(max_length=16)] = Field(
+        (), description="The gates that an emergency skipped."
+    )
+    may_skip_metrics: Literal[True] | None = Field(
+        None, description="true: an approved emergency whose rules let it continue if metrics have no value."
+    )

@@ -1,0 +1,76 @@
+"""States once, when all gates are open, what permits a start. Nothing else works that out again."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.authorization import Authorization, CountedApproval, PassedFreeze
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.promotion import Outcome
+from lockflight.policy.calendar.freezes import freeze_key
+from lockflight.policy.changes.emergency import is_emergency, may_skip_metrics
+from lockflight.policy.changes.lifecycle import CONDITION
+from lockflight.policy.changes.override import active_freezes, freeze_exempts, freeze_override
+from lockflight.policy.environments.settings import emergency_terms
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.verdicts import NamedVerdict
+
+
+def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Authorization:
+    """Return what permits the promotion to start, given that all ``verdicts`` are open."""
+    control = s.effective.spec.change_control if s.effective else None
+    freezes_apply = any(each.gate == reasons.FREEZE and each.verdict.outcome is Outcome.PASSED for each in verdicts)
+    freezes = tuple(_passed_freezes(s, now))[:64] if freezes_apply else ()
+    if control is None or s.change is None:
+        return Authorization(approvals=(), freezes=freezes)
+    is_back_out = any(each.verdict.reason == reasons.BACK_OUT for each in verdicts)
+    indexes = _approvals_of_deployment(s, s.change) if is_back_out else approvals_of_change(verdicts)
+    overriding = [index for freeze in freezes for index in freeze.overridden_by]
+    terms = emergency_terms(control) if is_emergency(s.change) and not is_back_out else None
+    return Authorization(
+        change_type=s.change.spec.type,
+        incident=s.change.spec.incident,
+        back_out=True if is_back_out else None,
+        approvals=None if indexes is None else counted_approvals(s.change, (*indexes, *overriding)),
+        freezes=freezes,
+        skipped=tuple(dict.fromkeys(skipped.gate for each in verdicts for skipped in each.verdict.skipped_gates)),
+        may_skip_metrics=True if terms is not None and may_skip_metrics(terms) else None,
+    )
+
+
+def approvals_of_change(verdicts: Iterable[NamedVerdict]) -> tuple[int, ...]:
+    """Return the indexes of the approvals that opened gate ChangeControl."""
+    return next((each.verdict.approvals for each in verdicts if each.gate == reasons.CHANGE_CONTROL), ())
+
+
+def counted_approvals(change: ChangeRequest, indexes: Iterable[int]) -> tuple[CountedApproval, ...]:
+    """Return the approvals of the change at these indexes, oldest first."""
+    entries = {index: change.status.approvals[index] for index in sorted(indexes)}
+    return tuple(
+        CountedApproval(
+            index=index,
+            role=entry.role,
+            by=entry.by or "",
+            on_behalf_of=entry.on_behalf_of,
+            ticket=entry.ticket,
+            condition=comment.removeprefix(CONDITION) or None
+            if (comment := entry.comment or "").startswith(CONDITION)
+            else None,
+        )
+        for index, entry in entries.items()
+    )
+
+
+def _approvals_of_deployment(s: Snapshot, change: ChangeRequest) -> tuple[int, ...] | None:
+    """The approvals of the deployment that a back-out reverts; None if an older operator started that."""
+    environment = s.promotion.spec.environment_ref.name
+    uses = [use for use in change.status.used_by if use.environment == environment and not use.rollback]
+    return uses[-1].approvals if uses else None
+
+
+def _passed_freezes(s: Snapshot, now: datetime) -> Iterator[PassedFreeze]:
+    for freeze in active_freezes(s, now):
+        if freeze_exempts(s, freeze, now):
+            yield PassedFreeze(freeze=freeze_key(freeze))
+        elif (override := freeze_override(s, freeze, now)) and override.granted and override.count:
+            yield PassedFreeze(freeze=freeze_key(freeze), overridden_by=override.count.counted)
