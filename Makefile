@@ -33,7 +33,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup venv demo test test-slow test-fast test-integration test-e2e test-faults test-charts test-upgrade soak test-platforms test-older older-kubernetes gitops test-gitops test-tickets test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade soak test-platforms test-older older-kubernetes gitops test-gitops test-tickets test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -55,8 +55,20 @@ demo: ## Promote a release to production on a local cluster, step by step (KEEP=
 test: setup ## Test every gate, every policy, and the main job on a real API server
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'not slow $(ONLY)' $(ARGS)
 
-test-slow: setup ## Run the long scenarios, which `make test` leaves out
-	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'slow $(ONLY)' $(ARGS)
+test-core: setup ## Run the long scenarios that every change has to pass
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'core $(ONLY)' $(ARGS)
+
+test-slow: setup ## Run all other long scenarios, or a part of them: SHARD=1/3
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'slow and not core $(ONLY)' $(if $(SHARD),--shard $(SHARD)) $(ARGS)
+
+test-all: ## Run every suite, continue where the last run stopped, and end with a table (takes hours)
+	@$(PYTHON) tools/test_all.py $(ARGS)
+
+test-image: setup ## Start all five processes from the built image, as the charts do
+	@$(RUN) tests.image $(ARGS)
+
+times: setup ## Print the processor time and clock time of each module of `make test` and `make test-core`
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) -q --times -p no:randomly -m 'core or not slow' $(ARGS)
 
 test-fast: setup ## Run the tests that need no cluster, for example before a commit
 	@$(RUN) pytest $(PARALLEL) auto -m 'not cluster and not slow' $(ARGS)

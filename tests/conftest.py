@@ -21,9 +21,9 @@ import pytest
 from lockflight.devcluster.access import DEMO_PEOPLE
 from lockflight.devcluster.external import ClusterLike, open_cluster
 from tests import exploring
-from tests.slow import is_slow
+from tests.slow import CORE, is_slow
 
-pytest_plugins = ["tests.loopback.fixtures"]
+pytest_plugins = ["tests.loopback.fixtures", "tests.shards", "tests.times"]
 
 # Tests start Python programs all the time: without bytecode each of them would compile everything again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -86,6 +86,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("cluster")
         if is_slow(_module(item)):
             item.add_marker("slow")
+        if _module(item) in CORE:
+            item.add_marker("core")
         item.add_marker(pytest.mark.xdist_group(_group(item)))
         for name in _places(item):
             places.setdefault(name, len(places))

@@ -1,6 +1,6 @@
-"""Which tests are left to ``make test-slow``, besides those that have the mark ``slow`` themselves.
+"""Which tests ``make test`` leaves out, besides those that have the mark ``slow`` themselves, and who runs them.
 
-Only whole modules are listed, so that what a module prepares is prepared once.
+Only whole modules are listed, so that what a module prepares is prepared once. ``make times`` shows what each costs.
 """
 
 from fnmatch import fnmatchcase
@@ -37,6 +37,7 @@ SLOW = (
     "tests/workflow/test_crashes.py",
     # Long scenarios in memory.
     "tests/contract/test_tickets.py",
+    "tests/ticket_systems/*",
     "tests/workflow/test_auditcheck.py",
     "tests/workflow/test_between_clusters.py",
     "tests/workflow/test_bursts.py",
@@ -57,7 +58,17 @@ SLOW = (
 EXCEPT = ("tests/e2e/test_main_job.py",)
 """Modules that stay in ``make test`` although a pattern matches."""
 
+CORE = (
+    "tests/e2e/test_backup.py",
+    "tests/e2e/test_clusters.py",
+    "tests/e2e/test_drift.py",
+    "tests/e2e/test_emergency.py",
+    "tests/e2e/test_persons.py",
+    "tests/e2e/test_restart.py",
+)
+"""The slow modules of ``make test-core``, which every change has to pass. The others are left to ``make test-slow``."""
+
 
 def is_slow(module: str) -> bool:
-    """Whether a module, given by its path in the checkout, is left to ``make test-slow``."""
+    """Whether ``make test`` leaves out a module, given by its path in the checkout."""
     return module not in EXCEPT and any(fnmatchcase(module, pattern) for pattern in SLOW)
