@@ -11,6 +11,7 @@ from lockflight.admission.manifest import OPERATOR, Check, Match, literal, mutat
 from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.common import CANARY, CREATOR_ANNOTATION, EDITORS_ANNOTATION, GROUP, INDEPENDENCE_LABEL
 from lockflight.api.evidence import MOST_WORDS
+from lockflight.api.former_arguments import with_former_order
 from lockflight.api.governance import LONGEST as LONGEST_OF_RULES
 
 LONGEST = 32
@@ -30,6 +31,7 @@ for a full list of decisions by people in 1,000 groups, if these are named by ID
 """
 
 
+@with_former_order("digest_key", ["digest_is_final"], lambda rest: not isinstance(rest[0], str))
 @dataclass(frozen=True, slots=True)
 class PeopleList:
     """A list in status that people write, and the permission that an entry requires."""

@@ -1,16 +1,18 @@
 """The input of every gate: an immutable snapshot of the promotion and of the cluster objects that affect it."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
+from typing import Any
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.api.former_arguments import with_former_order
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
@@ -154,6 +156,18 @@ class RelatedApplication:
     """Other environments in which it was verified together with the release being promoted."""
 
 
+def _lacks_immutable(rest: Sequence[Any]) -> bool:
+    """Whether the positional arguments after ``data_labels`` begin with ``running_releases``.
+
+    If all of them are empty tuples, both orders mean the same.
+    """
+    first, second, third = (*rest, (), ())[:3]
+    has_releases_first = any(isinstance(each, Release) for each in first)
+    has_waves_second = any(isinstance(each, WaveStatus) for each in second)
+    return has_releases_first or has_waves_second or isinstance(third, str)
+
+
+@with_former_order("data_labels", ["running_releases", "waves", "running", "other_clusters"], _lacks_immutable)
 @dataclass(frozen=True, slots=True)
 class Snapshot:
     """Everything a gate may look at. None or an empty tuple means that there is no such object."""

@@ -2,7 +2,11 @@
 
 from collections.abc import Callable
 from functools import wraps
+from inspect import Parameter, signature
 from typing import Any, Final, TypeVar
+
+from lockflight.api.former_arguments import with_former_order
+from lockflight.workflow.runtime.state import Executions
 
 T = TypeVar("T")
 
@@ -29,6 +33,31 @@ _MOVED: Final = {
     "value_sources_read_at": "checked._sources_read_at",
     "access_inputs": "checked._access",
 }
+_FORMER_ORDER: Final = (
+    "last_snapshots",
+    "cluster_tests",
+    "running_promotions",
+    "applied_objects",
+    "unauthorized_findings",
+    "promotable_inputs",
+    "configuration_inputs",
+    "value_sources_read_at",
+    "live_differences",
+    "drift_checks",
+    "compare_first",
+    "comparison_requested",
+    "data_classes",
+    "guard_states",
+    "cluster_rbac",
+    "namespace_rbac",
+    "all_namespaced_rbac",
+    "reading_rbac",
+    "access_inputs",
+    "access_holders",
+    "process_key",
+    "busy_targets",
+)
+"""The positional arguments after ``self_test`` in commit 77e34312."""
 
 
 def _forward(owner: str, attribute: str) -> property:
@@ -39,7 +68,7 @@ def _forward(owner: str, attribute: str) -> property:
 
 
 def with_former_fields(cls: type[T]) -> type[T]:
-    """Let the former fields be read, assigned, and passed to the constructor by name."""
+    """Let the former fields be read, assigned, and passed to the constructor by name or by position."""
     initialize: Callable[..., None] = cls.__init__
 
     @wraps(initialize)
@@ -49,7 +78,11 @@ def with_former_fields(cls: type[T]) -> type[T]:
         for name, value in former.items():
             setattr(self, name, value)
 
+    today = signature(initialize)
+    by_name = (Parameter(name, Parameter.KEYWORD_ONLY, default=...) for name in _MOVED)
+    vars(initialize_with_former)["__signature__"] = today.replace(parameters=[*today.parameters.values(), *by_name])
+
     members = {name: _forward(*path.split(".")) for name, path in _MOVED.items()}
     for name, member in {**members, "__init__": initialize_with_former}.items():
         setattr(cls, name, member)
-    return cls
+    return with_former_order("self_test", _FORMER_ORDER, lambda rest: not isinstance(rest[0], Executions))(cls)

@@ -144,6 +144,16 @@ class DriftResults:
         self._findings[target] = findings
 
 
+def _former_key(work_stamp: str, namespace: str) -> tuple[str, str]:
+    """Programs that fill ``Deps.applied_objects`` name only the promotion's UID, with which a work stamp begins."""
+    return work_stamp.partition(" ")[0], namespace
+
+
+def _as_expected(obj: ExpectedObject | Mapping[str, Any]) -> ExpectedObject:
+    """Those programs also give plain manifests."""
+    return obj if isinstance(obj, ExpectedObject) else ExpectedObject((obj,))
+
+
 class Comparisons:
     """The regular comparison: what it compares live objects with, and which namespaces it takes out of turn."""
 
@@ -159,6 +169,9 @@ class Comparisons:
 
         ``promotion_uid`` may be any text that changes with them.
         """
+        if given := self._applied.get(former := _former_key(promotion_uid, namespace)):
+            del self._applied[former]
+            self._applied[promotion_uid, namespace] = tuple(map(_as_expected, given))
         objects = self._applied.get((promotion_uid, namespace))
         if objects is None:
             objects = self._applied[promotion_uid, namespace] = await read()
@@ -166,7 +179,8 @@ class Comparisons:
 
     def keep_only(self, running: Collection[tuple[str, str]]) -> None:
         """Forget the objects of deployments that were replaced. ``running`` has the keys of ``applied``."""
-        for key in [key for key in self._applied if key not in running]:
+        kept = {*running, *(_former_key(*key) for key in running)}
+        for key in [key for key in self._applied if key not in kept]:
             del self._applied[key]
 
     def request(self, namespace: TargetNamespace) -> None:
