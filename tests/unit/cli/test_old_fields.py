@@ -1,5 +1,6 @@
 """The old fields of ``-o json`` have their old meaning. That none is missing is checked in tests/surface."""
 
+import pytest
 import yaml
 
 from lockflight.cli.old_fields import with_old_fields
@@ -58,3 +59,27 @@ def test_why_says_when_a_polled_gate_is_checked_again() -> None:
     shown = data(run(FakeApi(promotion("1.0.0", "uat", gates=gates)), "why", "payments-1.0.0-uat", "-o", "json"))
     times = {gate["name"]: gate.get("retryAt") for gate in shown["gates"]}
     assert times == {"Evidence": None, "Concurrency": "2026-11-24T12:00:30Z"}
+
+
+def gates_of_why(*gates):
+    rows = [{"name": name, "outcome": "Waiting", "reason": reason, "message": text} for name, reason, text in gates]
+    api = FakeApi(promotion("2.4.0", "production", "OnHold", gates=rows))
+    return data(run(api, "why", "payments-2.4.0-production", "-o", "json"))["gates"]
+
+
+@pytest.mark.parametrize(
+    ("gate", "message"),
+    [
+        ("Hold", "release payments-2.4.0 is on hold (triage): lockflight -n payments unhold payments-2.4.0"),
+        ("Hold", "production is on hold (audit): lockflight -n payments unhold --env production"),
+        ("RollbackPlan", "there is no change: see gate ChangeControl"),
+    ],
+)
+def test_a_closed_gate_has_a_next_step_even_if_its_message_says_what_to_do(gate: str, message: str) -> None:
+    (shown,) = gates_of_why((gate, "Held", message))
+    assert shown["next"] == message
+
+
+def test_a_gate_that_only_waits_for_the_cluster_has_a_next_step() -> None:
+    binding, other = gates_of_why(("Binding", "ClusterNotReady", "no answer"), ("Drift", "CannotEvaluate", "not read"))
+    assert other["next"] == binding["next"]

@@ -149,7 +149,7 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
     """
     if gate.name in waiting_for_cluster(promotion):
         return ""
-    if "lockflight -n " in gate.message or "kubectl -n " in gate.message or _OTHER_GATE in gate.message:
+    if _says_what_to_do(gate.message):
         return ""
     freeze_namespace, _, freeze = (*gate.freezes, "NAMESPACE/NAME")[0].partition("/")
     step = _BY_REASON.get(gate.reason) or _BY_GATE.get(gate.name, "")
@@ -177,6 +177,19 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
         change=change,
         lift=f"lockflight -n {freeze_namespace} freeze lift {freeze} --reason WHY",
     )
+
+
+def _says_what_to_do(message: str) -> bool:
+    return "lockflight -n " in message or "kubectl -n " in message or _OTHER_GATE in message
+
+
+def _next_step_for_programs(gate: GateStatus, promotion: Promotion) -> str:
+    """Like ``next_step``, but also where people read it elsewhere: in the message, or at another gate."""
+    if _says_what_to_do(gate.message):
+        return gate.message
+    if gate.name in waiting_for_cluster(promotion):
+        return _BY_REASON[reasons.CLUSTER_NOT_READY]
+    return next_step(gate, promotion)
 
 
 def _change_to_act_on(gate: GateStatus, promotion: Promotion) -> tuple[str, str]:
@@ -360,7 +373,7 @@ def dump(promotion: Promotion) -> dict[str, object]:
         "waitsFor": status.waits_for,
         "change": status.change,
         "gates": [
-            {**g.dump(), **({"next": step} if closed(g) and (step := next_step(g, promotion)) else {})}
+            {**g.dump(), **({"next": step} if closed(g) and (step := _next_step_for_programs(g, promotion)) else {})}
             for g in sorted_gates(status.gates)
         ],
         "forecast": status.forecast.dump() if status.forecast else None,
