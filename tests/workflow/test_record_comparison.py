@@ -7,14 +7,16 @@ from datetime import datetime, timedelta
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
 from lockflight.insight.views.audit import Checked, Observed, check_chain, period, statement
 from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.record_comparison import ActualState, last_comparison
+from lockflight.policy.record_comparison import ActualState, compare, last_comparison
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.errors import PortError, RefusedError, UnreachableError
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from lockflight.workflow.audit.trail import AuditTrail
+from tests.workflow.tickets import waiting_for_ticket
 from tests.workflow.world import INTEGRATION, SMOKE, FakeWorld
 
 TARGET = "payments-integration"
@@ -227,3 +229,24 @@ async def test_nothing_is_complete_without_any_namespace_to_compare() -> None:
     fake, _ = await running()
     (finding,) = check_chain("payments", fake.records(), Observed(ActualState())).findings
     assert finding.message == "no namespace belongs to payments, so nothing was compared with Helm's storage"
+
+
+async def test_a_ticket_may_be_read_again_and_replaced_but_not_become_another_one(fake: FakeWorld) -> None:
+    def findings() -> list[str]:
+        records = [record for record in fake.records() if record.spec.stack == fake.stack]
+        change = ChangeRequest.model_validate(raw)
+        return [finding.message for finding in compare(records, ActualState(changes=[change]))]
+
+    connector = await waiting_for_ticket(fake)
+    await connector.approve()
+    raw = await fake.raw("ChangeRequest", "chg-1")
+    assert findings() == []
+    await fake.edit("ChangeRequest", "chg-1", title="another title")
+    await fake.settle()
+    await connector.open()
+    raw = await fake.raw("ChangeRequest", "chg-1")
+    assert findings() == []
+    raw["status"]["tickets"][0]["number"] = "CHG9"
+    assert {message.split()[-1] for message in findings()} == {"number", "relayedFrom"}
+    del raw["status"]["tickets"][0]
+    assert findings() == []

@@ -17,7 +17,10 @@ from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
 _HelmReleaseKey = tuple[str, str]
 """Namespace and Helm release."""
 
+_LASTING_OF_TICKET: Final = ("key", "system", "number", "generation", "planDigest", "takenOver")
+"""Its reading changes whenever the connector reads it, and only the current ticket has a checked address."""
 _LASTING: Final = {
+    AuditAction.TICKET_UPDATED: ("event", *_LASTING_OF_TICKET),
     AuditAction.VERIFIED: ("planDigest",),
     AuditAction.FINISHED: ("phase",),
     AuditAction.STARTED: ("activity",),
@@ -247,10 +250,18 @@ def _entries(recorded: _RecordedState, obj: Promotion | ChangeRequest, due: Iter
         sealed = record.spec
         differing = [name for name in ("by", "groups") if getattr(sealed, name) != getattr(entry, name)]
         names = _LASTING.get(entry.action) or sorted((sealed.facts.keys() | entry.facts.keys()) - _PLACE - _ATTRIBUTION)
-        differing += [name for name in names if sealed.facts.get(name) != entry.facts.get(name)]
+        differing += [name for name in names if not _is_same(name, sealed.facts.get(name), entry.facts.get(name))]
         if differing:
             message = f"{obj.kind} {obj.metadata.name} differs from its record in {', '.join(differing)}"
             yield Finding(Flaw.OBJECT_DIFFERS, record.metadata.name, message)
+
+
+def _is_same(name: str, recorded: Any, actual: Any) -> bool:
+    if name != "relayedFrom" or recorded is None:
+        return bool(recorded == actual)
+    # The connector removes an old ticket to make room for a new one.
+    is_removed = actual is None
+    return is_removed or all(recorded.get(each) == actual.get(each) for each in _LASTING_OF_TICKET)
 
 
 def _without(obj: Promotion | ChangeRequest, action: AuditAction, key: str) -> Finding:
