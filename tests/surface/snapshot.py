@@ -14,12 +14,13 @@ from lockflight.web.pages import PAGES
 from tests.documents import ROOT
 from tests.surface import declared, outputs
 from tests.surface.declared import NEEDS, Groups
+from tests.upgrade.releases import RELEASED
 
 Surface = dict[str, set[str]]
 
 HERE = Path(__file__).parent
 TODAY = HERE / "today.txt"
-SNAPSHOTS = (HERE / "3ed3e84.txt", HERE / "77e34312.txt", TODAY)
+SNAPSHOTS = (*(HERE / f"{commit}.txt" for commit in RELEASED), TODAY)
 """In the order of time. Each has only what was added since the one before."""
 UPDATE = "make surface"
 
