@@ -2,17 +2,21 @@
 
 import json
 import lzma
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cache
 from pathlib import Path
 from typing import Any
 
+from lockflight.api.deployer import DeployerType, Tool
 from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.charts import PulledChart
-from lockflight.ports.helm import HelmJob
+from lockflight.ports.helm import HelmJob, Recorded
 from tests.fakes.helm import StoredRevision
+from tests.workflow.test_canaries import render as render_rollout
+from tests.workflow.test_deployers import ToolWorld
+from tests.workflow.test_metrics import MeasuredWorld
 from tests.workflow.world import FakeWorld
 
 FOLDER = Path(__file__).parent
@@ -40,7 +44,7 @@ class Stored:
 
     def world(self) -> FakeWorld:
         """The cluster a minute later. Today's operator starts with ``restart``."""
-        world = FakeWorld()
+        world = self._empty_world()
         world.clock.move_to(datetime.fromisoformat(self["now"]) + timedelta(minutes=1))
         world.charts.down = self["registryDown"]
         for obj in self["objects"]:
@@ -58,14 +62,38 @@ class Stored:
         rendered = {
             obj["metadata"]["name"]: obj for name in world.cluster.namespaces for obj in world.helm.live(name).values()
         }
-        if live != rendered:
+        if self.name.startswith("canary"):
+            world.helm.mutate = lambda obj: live[obj["metadata"]["name"]] | {"spec": obj["spec"]}
+        elif live != rendered:
             world.helm.mutate = lambda obj: live.get(obj["metadata"]["name"], obj)
         return world
+
+    def _empty_world(self) -> FakeWorld:
+        """With the metrics server, the tool, or the chart that the situation needs."""
+        if self.name.startswith("metrics"):
+            return MeasuredWorld()
+        if "tools" in _situations(self.format)[self.name]:
+            return _with_tools(self["tools"])
+        world = FakeWorld()
+        if self.name.startswith("canary"):
+            world.helm._render = render_rollout
+        return world
+
+
+def _with_tools(stored: dict[str, Any]) -> ToolWorld:
+    world = ToolWorld()
+    world.tools.applications, world.tools._applied = stored["applications"], stored["applied"]
+    for namespace, helm_release, number, fields in stored["records"]:
+        tuples = {name: tuple(value) for name, value in fields.items() if isinstance(value, list)}
+        world.tools._records[namespace, helm_release, number] = Recorded(**fields | tuples)
+    return world
 
 
 def _revision(row: dict[str, Any]) -> StoredRevision:
     fields = {name: value for name, value in row["revision"].items() if not name.endswith("_at")}
     revision = Revision(**fields | {"status": HelmStatus(fields["status"])})
+    if tool := fields.get("tool"):
+        return StoredRevision(replace(revision, tool=Tool(DeployerType(tool["type"]), tool["namespace"])))
     chart = PulledChart(row["chart"], Path("chart.tgz"), row["chart"])
     timeout = timedelta(minutes=5)
     job = HelmJob(row["namespace"], revision.helm_release, chart, row["values"], timeout, row["labels"])

@@ -40,6 +40,13 @@ IS_FORMAT_1 = "takes_over" in SPEC
 ANONYMIZED, ACCEPT, REVERT = (
     ("Anonymised", "takesOver", "putBack") if IS_FORMAT_1 else ("Anonymized", "acceptDrift", "revertDrift")
 )
+HAS_FORMAT_3 = "ChangeSystem" in first("api.kinds:BY_NAME")
+INTERRUPTED = object()
+"""What a situation returns if the operator must not work any more."""
+
+if HAS_FORMAT_3:
+    from tests.workflow import test_canaries, test_deployers, test_metrics, tickets
+    from tests.workflow.world import UAT
 
 
 async def data_classes(fake):
@@ -158,10 +165,94 @@ OWN = (
 )
 
 
-async def record(make):
-    fake = FakeWorld()
+async def ticket_approved(fake):
+    """The promotion waits only for the connector to read the ticket once more."""
+    connector = await tickets.waiting_for_ticket(fake)
+    await connector.approve()
+
+
+async def ticket_implemented(fake):
+    connector = await tickets.waiting_for_ticket(fake)
+    await connector.approve()
+    await connector.answer()
+
+
+async def deployed_by_argo_cd(fake):
+    """Two releases were synced, and the third one was rolled back."""
+    await fake.environment("integration", {**INTEGRATION, "deployer": test_deployers.ARGO_CD})
+    await fake.deploy("1.0.0")
+    await fake.deploy("1.1.0")
+    await fake.deploy("1.2.0", replicaCount=-1)
+
+
+async def metrics_being_verified(fake):
+    await fake.upgrade("integration", test_metrics.verified(count=30))
+    await fake.minutes(2)
+
+
+async def metrics_unhealthy(fake):
+    await fake.upgrade("integration", test_metrics.verified())
+    fake.prometheus.report(0.2)
+    await fake.minutes(2)
+
+
+async def metrics_in_a_soak(fake):
+    await fake.environment("uat", UAT)
+    rules = {"promotesFrom": ["uat"], "soak": "30m", "soakMetrics": [test_metrics.ERRORS]}
+    await fake.environment("production", PRODUCTION | rules)
+    await fake.sign_off(await fake.deploy("1.0.0", "uat"), "bea")
+    await fake.deploy("1.0.0", "production", exists=True)
+    await fake.minutes(2)
+
+
+async def metrics_being_watched(fake):
+    await fake.upgrade("production", test_metrics.WATCH)
+    await fake.minutes(2)
+
+
+async def paused_canary(fake):
+    canary = test_canaries.Canary(fake)
+    canary.status = test_canaries.at_step(3)
+    await canary.begin(canary={"resumeWithin": "1h"})
+    return canary
+
+
+async def canary_paused(fake):
+    """The operator is stopped while it waits for a person."""
+    await paused_canary(fake)
+    await fake.kill()
+    return INTERRUPTED
+
+
+async def canary_resumed_and_completed(fake):
+    canary = await paused_canary(fake)
+    await canary.decide(pause="step-4")
+    canary.status = {}
+    await canary.wait()
+
+
+async def canary_aborted(fake):
+    canary = await paused_canary(fake)
+    canary.status = test_canaries.at_step(0, abort=True, abortedAt="2026-12-01T09:00:01Z", message="errors failed")
+    await canary.wait()
+
+
+def since_format_3():
+    """Situations with tickets, deployers, metrics, and canaries, each with the world that it needs."""
+    measured = (metrics_being_verified, metrics_unhealthy, metrics_in_a_soak, metrics_being_watched)
+    plain = (ticket_approved, ticket_implemented, canary_paused, canary_resumed_and_completed, canary_aborted)
+    return {
+        deployed_by_argo_cd: test_deployers.ToolWorld,
+        **dict.fromkeys(measured, test_metrics.MeasuredWorld),
+        **dict.fromkeys(plain, FakeWorld),
+    }
+
+
+async def record(make, world=FakeWorld):
+    fake = world()
     made = await make(fake)
-    await fake.settle()
+    if made is not INTERRUPTED:
+        await fake.settle()
     cluster = fake.cluster
     return {
         "now": fake.clock.now().isoformat(),
@@ -172,6 +263,7 @@ async def record(make):
         "live": [obj for namespace in cluster.namespaces for obj in fake.helm.live(namespace).values()],
         "registryDown": fake.charts.down,
         "archive": {name: line.decode() for name, line in made.items()} if isinstance(made, dict) else {},
+        **({"tools": _tools(fake.tools)} if hasattr(fake, "tools") else {}),
         **_signed(fake),
     }
 
@@ -182,15 +274,22 @@ def _namespace(namespace):
 
 
 def _revision(namespace, kept):
-    job = kept.job
-    return {
-        "namespace": namespace,
-        "revision": dataclasses.asdict(kept.revision),
+    job, revision = kept.job, {"namespace": namespace, "revision": dataclasses.asdict(kept.revision)}
+    if job is None:
+        # A tool applied it, and has its contents.
+        return revision
+    return revision | {
         "chart": job.chart.digest,
         "values": job.values,
         "labels": job.labels,
         "number": getattr(job, "revision", 1),
     }
+
+
+def _tools(tools):
+    """The objects of Argo CD, what it has applied, and the contents of its revisions."""
+    records = [[*key, dataclasses.asdict(recorded)] for key, recorded in tools._records.items()]
+    return {"applications": tools.applications, "applied": tools._applied, "records": records}
 
 
 def _signed(fake):
@@ -217,7 +316,10 @@ def _signed(fake):
 async def main():
     situations = {str(each): each.make for each in gallery.SITUATIONS if each.phase is None}
     situations |= {make.__name__.replace("_", " "): make for make in OWN}
-    return {name: await record(make) for name, make in situations.items()}
+    recorded = {name: await record(make) for name, make in situations.items()}
+    for make, world in since_format_3().items() if HAS_FORMAT_3 else ():
+        recorded[make.__name__.replace("_", " ")] = await record(make, world)
+    return recorded
 
 
 if __name__ == "__main__":

@@ -17,15 +17,21 @@ from lockflight.policy.audit.chain import hash_of
 from lockflight.policy.terms import plan
 from lockflight.workflow.audit.archive import Archiver, Retention
 from lockflight.workflow.audit.trail import AuditTrail
+from tests.canaries import at_step
 from tests.fakes import FakeArchive
 from tests.stored.fixtures import EVERYTHING, FORMATS, Stored
 from tests.unit.cli.fakes import Clock, FakeApi, data, run
+from tests.upgrade.releases import RELEASED
+from tests.workflow.test_canaries import Canary
 from tests.workflow.test_drift import look
+from tests.workflow.tickets import Connector
 from tests.workflow.world import ROOT, FakeWorld
 
 # Clusters and notifiers need Secrets, which the fixtures do not have.
-RUNNING = [each for each in EVERYTHING if not each.name.startswith(("Cluster", "Notifier"))]
+# The operator does not come to rest during a canary, which has a test of its own.
+RUNNING = [each for each in EVERYTHING if not each.name.startswith(("Cluster", "Notifier", "canary paused"))]
 RICH = [each for each in EVERYTHING if each.name[0].islower() or each.name.endswith(("cancelled", "canceled", "back"))]
+SINCE_FORMAT_3 = FORMATS[FORMATS.index("format-3") :]
 
 
 def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -52,6 +58,8 @@ async def _upgraded(stored: Stored) -> FakeWorld:
 def _api(world: FakeWorld, stored: Stored) -> FakeApi:
     api = FakeApi(*world.cluster.all_raw())
     api.secrets = {name: [] for name in world.cluster.namespaces}
+    # The chain of the operator's namespace, which a ChangeSystem is recorded in, has no targets.
+    api.bound_namespaces = lambda stack: [] if stack == ROOT else sorted(api.secrets)  # type: ignore[method-assign]
     created = min(
         o["metadata"]["creationTimestamp"] for o in stored["objects"] if o["kind"] == "Release" or not stored["helm"]
     )
@@ -251,3 +259,69 @@ def test_respelling_a_record_is_an_edit() -> None:
     respelled = AuditRecord.model_validate({**raw, "spec": {**raw["spec"], "action": "RolledBack"}}).spec
     for edited in (respelled, spec.with_fields(facts={}), spec.with_fields(action=AuditAction.FINISHED)):
         assert hash_of(edited) != spec.hash
+
+
+def test_every_released_format_has_a_fixture() -> None:
+    assert {f"format-{number}" for number in RELEASED.values()} == set(FORMATS)
+
+
+def test_the_fixtures_have_every_kind() -> None:
+    assert {obj["kind"] for each in EVERYTHING for obj in each["objects"]} == set(BY_NAME)
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_3)
+async def test_an_approval_from_a_ticket_is_used(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "ticket approved"))
+    connector = Connector(world)
+    await connector.report()
+    # The operator asked for this reading before the upgrade, which is too long ago. It asks again.
+    await connector.answer()
+    assert await world.phase("p") == "Waiting"
+    await world.advance(seconds=45)
+    await connector.answer()
+    assert await world.phase("p") == "Succeeded"
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_3)
+async def test_argo_cd_goes_back_to_the_artifact_of_a_stored_revision(format_: str) -> None:
+    world: Any = await _upgraded(Stored(format_, "deployed by argo cd"))
+    assert world.tools.synced == []
+    await world.promote("payments-1.0.0", "integration", name="back", action="Rollback")
+    await world.settle()
+    assert await world.phase("back") == "Succeeded"
+    assert world.tools.synced == [await world.artifact("payments-1.0.0-integration")]
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_3)
+@pytest.mark.parametrize(
+    ("name", "kind", "waiting", "phase"),
+    [
+        ("metrics being verified", "Promotion", "payments-1.1.0-integration", "Succeeded"),
+        ("metrics in a soak", "Promotion", "payments-1.0.0-production", "Succeeded"),
+        ("metrics being watched", "ChangeRequest", "chg-1.1.0", "Review"),
+    ],
+)
+async def test_an_analysis_is_continued(format_: str, name: str, kind: str, waiting: str, phase: str) -> None:
+    world: Any = Stored(format_, name).world()
+    await world.restart()
+    await world.minutes(26)
+    assert (await world.status(kind, waiting))["phase"] != phase
+    await world.minutes(1)
+    assert (await world.status(kind, waiting))["phase"] == phase
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_3)
+async def test_a_paused_canary_can_be_resumed(format_: str) -> None:
+    world = Stored(format_, "canary paused").world()
+    canary = Canary(world)
+    canary.status = at_step(3)
+    try:
+        await canary.wait()
+        assert ((await canary.shown())["phase"], canary.written) == ("Deploying", [])
+        await canary.decide(pause="step-4")
+        assert canary.written == [{"pauseConditions": None}]
+        canary.status = {}
+        await canary.wait()
+        assert (await world.phase(canary.promotion), world.helm.calls) == ("Succeeded", [])
+    finally:
+        await world.kill()
