@@ -201,6 +201,13 @@ def test_a_registry_that_refuses_leaves_no_release(api: FakeApi) -> None:
     assert "helm registry login registry.example" in result.stderr
 
 
+def test_a_registry_without_tls_needs_an_option_and_no_login(api: FakeApi) -> None:
+    _program("helm", "echo 'Error: http: server gave HTTP response to HTTPS client' >&2; exit 1")
+    result = _create(api, "web.yaml")
+    _assert_refused(api, result, "add --plain-http")
+    assert "login" not in result.stderr
+
+
 def test_other_content_under_the_tag_is_neither_used_nor_replaced(api: FakeApi) -> None:
     _write("stored", generate_chart("other", "1.0.0", {"": [OBJECT]}).archive)
     _assert_refused(api, _create(api, "web.yaml"), "has other content under version 2.4.0+")

@@ -15,6 +15,7 @@ from lockflight.cli.commands import CliError
 from lockflight.cli.manifests.chart import TIMESTAMP, GeneratedChart
 
 _SECONDS: Final = 120
+_NO_TLS: Final = "server gave HTTP response to HTTPS client"
 DIGEST_LINE: Final = re.compile(r"^Digest: (sha256:[0-9a-f]{64})\s*$", re.MULTILINE)
 
 
@@ -60,17 +61,20 @@ class Registry:
                 os.utime(archive, (TIMESTAMP, TIMESTAMP))
                 result = self._helm("push", str(archive), self.url)
         if result.returncode:
-            host = self.url.removeprefix("oci://").partition("/")[0]
-            msg = (
-                f"cannot push {reference}, so no release was created: {_error_of(result)}. Check that the repository "
-                f"exists and that you may push to it; log in with: helm registry login {host}"
-            )
+            error = _error_of(result)
+            msg = f"cannot push {reference}, so no release was created: {error}. {self._advice(error)}"
             raise CliError(msg)
         digest = DIGEST_LINE.search((result.stdout + b"\n" + result.stderr).decode(errors="replace"))
         if digest is None:
             msg = f"{self.helm} did not print the digest of {reference}: use Helm 3.13 or later"
             raise CliError(msg)
         return digest[1]
+
+    def _advice(self, error: str) -> str:
+        host = self.url.removeprefix("oci://").partition("/")[0]
+        if _NO_TLS in error and not self.plain_http:
+            return f"{host} answers without TLS. If that is intended, as for a development registry, add --plain-http"
+        return f"Check that the repository exists and that you may push to it; log in with: helm registry login {host}"
 
     def _helm(self, *arguments: str) -> subprocess.CompletedProcess[bytes]:
         if shutil.which(self.helm) is None:
