@@ -1,10 +1,12 @@
-"""Build Flux and Argo CD for `make test-gitops` from the Go modules that `tools/gitops` pins.
+"""Prepare Flux and Argo CD for `make test-gitops`, or only the one that is named.
 
-The first time takes about a quarter of an hour; what is up to date costs nothing.
+Argo CD is downloaded where `tools/prebuilt.toml` pins it. All else is built from the Go modules that `tools/gitops`
+pins. What is up to date costs nothing.
 """
 
 from __future__ import annotations
 
+import argparse
 import hashlib
 import os
 import shutil
@@ -14,13 +16,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from provision.downloads import pinned_archives, this_platform
 from provision.environment import Environment
 from provision.files import digest, write_text
 from provision.golang import GoBuild
+from provision.programs import download_program, forget_download
 from provision.steps import ProvisionError, Step
 
 ROOT = Path(__file__).resolve().parent.parent
 WORK = ROOT / ".tools"
+PINS = ROOT / "tools" / "prebuilt.toml"
 # Without debugging information the compiler needs a fifth less time.
 FLAGS = ("-trimpath", "-gcflags=all=-dwarf=false", "-ldflags", "-s -w")
 
@@ -33,6 +38,8 @@ class Tool:
     packages: tuple[str, ...]
     manifests: tuple[tuple[str, str], ...]
     group: str = "gitops"
+    prebuilt: str = ""
+    """The package that is not built if the program with the name of the tool can be downloaded."""
 
     @property
     def folder(self) -> Path:
@@ -46,8 +53,9 @@ class Tool:
 
     def recipe(self) -> str:
         """Changes with everything that the tool is built from."""
-        files = sorted(file for file in self.folder.iterdir() if file.suffix in {".go", ".mod", ".sum"})
-        return hashlib.sha256(f"{FLAGS} {digest(*files)}".encode()).hexdigest()
+        files = sorted(file for file in self.folder.rglob("*") if file.suffix in {".go", ".mod", ".sum"})
+        pinned = [each.checksum for each in pinned_archives(PINS, this_platform()) if self.name in each.programs]
+        return hashlib.sha256(" ".join([str(FLAGS), digest(*files), *pinned]).encode()).hexdigest()
 
 
 TOOLS = (
@@ -59,7 +67,12 @@ TOOLS = (
             ("github.com/fluxcd/kustomize-controller", "config/crd/bases/*.yaml"),
         ),
     ),
-    Tool("argocd", (".",), (("github.com/argoproj/argo-cd/v3", "manifests/core-install.yaml"),)),
+    Tool(
+        "argocd",
+        (".", "./argocd-redis"),
+        (("github.com/argoproj/argo-cd/v3", "manifests/core-install.yaml"),),
+        prebuilt=".",
+    ),
 )
 
 
@@ -80,15 +93,22 @@ def build_outdated(tools: Sequence[Tool]) -> int:
 
 
 def build(tool: Tool, golang: GoBuild) -> None:
-    """Build the programs of a tool and copy its manifests."""
+    """Download or build the programs of a tool, and copy its manifests."""
+    packages, what = list(tool.packages), tool.name
+    if tool.prebuilt and download_program(tool.name, tool.into, PINS, os.environ.get("LOCKFLIGHT_PREBUILT", "")):
+        packages.remove(tool.prebuilt)
+        what = f"the rest of {tool.name}"
+    else:
+        forget_download(tool.name, tool.into)
     go = golang.find_go()
     env = golang.env(go)
-    step = Step(f"Building {tool.name} from source")
-    step.run([go, "build", *FLAGS, "-o", f"{tool.into}{os.sep}", *tool.packages], env=env, cwd=tool.folder)
+    step = Step(f"Building {what} from source")
+    step.run_downloading([go, "build", *FLAGS, "-o", f"{tool.into}{os.sep}", *packages], env=env, cwd=tool.folder)
     manifests = tool.into / "manifests" / tool.name
     shutil.rmtree(manifests, ignore_errors=True)
     manifests.mkdir(parents=True)
     for module, pattern in tool.manifests:
+        step.run_downloading([go, "mod", "download", module], env=env, cwd=tool.folder)
         listing = [go, "list", "-m", "-f", "{{.Dir}}", module]
         source = subprocess.run(listing, cwd=tool.folder, env=env, check=True, capture_output=True, text=True).stdout
         for file in Path(source.strip()).glob(pattern):
@@ -97,5 +117,13 @@ def build(tool: Tool, golang: GoBuild) -> None:
     step.done()
 
 
+def main() -> int:
+    """Prepare the tools that the command line names."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("only", nargs="?", choices=[tool.name for tool in TOOLS], help="default: both")
+    only = parser.parse_args().only
+    return build_outdated([tool for tool in TOOLS if only in (None, tool.name)])
+
+
 if __name__ == "__main__":
-    sys.exit(build_outdated(TOOLS))
+    sys.exit(main())

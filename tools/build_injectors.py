@@ -21,7 +21,9 @@ def main() -> int:
         for module in sorted((ROOT / "tools" / "injectors").glob("*/go.mod")):
             name = module.parent.name
             step = Step(f"Building the identity webhook for {name} from source")
-            step.run([go, "build", *FLAGS, "-o", WORK / "injectors" / name, "."], env=golang.env(go), cwd=module.parent)
+            step.run_downloading(
+                [go, "build", *FLAGS, "-o", WORK / "injectors" / name, "."], env=golang.env(go), cwd=module.parent
+            )
             step.done()
     except ProvisionError as error:
         print(f"\n{error}", file=sys.stderr)

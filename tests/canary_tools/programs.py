@@ -1,6 +1,5 @@
 """Argo Rollouts, Flagger, and Prometheus beside the embedded cluster, with the permissions in their manifests."""
 
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -11,6 +10,8 @@ from threading import Thread
 import yaml
 
 from lockflight.devcluster import Cluster
+from lockflight.devcluster.crds import wait_until_established
+from lockflight.devcluster.metrics import find_prometheus
 from lockflight.devcluster.programs import Program
 from lockflight.devcluster.state import LOOPBACK, listening, project_root
 
@@ -47,8 +48,7 @@ class _ErrorRates(BaseHTTPRequestHandler):
 @contextmanager
 def prometheus(cluster: Cluster) -> Iterator[str]:
     """A Prometheus that scrapes the error rate of each version. Yields its address."""
-    executable = shutil.which("prometheus")
-    assert executable, "install Prometheus, for example with apt-get install prometheus"
+    executable = find_prometheus()
     with ThreadingHTTPServer((LOOPBACK, 0), _ErrorRates) as target:
         Thread(target=target.serve_forever, daemon=True).start()
         folder, port = cluster.data("canary-prometheus"), cluster.reserve_port("canary-prometheus")
@@ -61,7 +61,7 @@ def prometheus(cluster: Cluster) -> Iterator[str]:
             f"--storage.tsdb.path={folder}/data",
             f"--web.listen-address={LOOPBACK}:{port}",
         )
-        cluster.start_companion(Program("canary-prometheus", arguments, {}, Path(executable)), partial(listening, port))
+        cluster.start_companion(Program("canary-prometheus", arguments, {}, executable), partial(listening, port))
         yield f"http://{LOOPBACK}:{port}"
         target.shutdown()
 
@@ -72,7 +72,7 @@ def start_controllers(cluster: Cluster, metrics_server: str) -> None:
         cluster.kubectl("apply", "-f", "-", stdin=_VIRTUAL_SERVICES.replace("PLURAL", plural).replace("KIND", kind))
     rollouts = _install(cluster, "rollouts", "argo-rollouts", "argo-rollouts")
     flagger = _install(cluster, "flagger", "flagger-system", "flagger")
-    cluster.kubectl("wait", "--for=condition=Established", "crd", "--all", "--timeout=2m")
+    wait_until_established(cluster.api())
     port = cluster.reserve_port("rollouts-controller")
     arguments = (
         f"--kubeconfig={rollouts}",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import http.client
+import math
 import platform
 import shutil
 import ssl
@@ -19,12 +20,24 @@ import urllib.request
 import zipfile
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from http import HTTPStatus
 from pathlib import Path
 
 from provision.steps import Step
 
 ANSWER_WITHIN = 5.0
 """Seconds for a server to begin its answer, and for each further piece of it."""
+
+ATTEMPTS = 3
+"""How often a download is tried if it times out, each time with twice the patience: a mirror may first fetch the file.
+
+Nothing else is tried again, so a machine without a network loses no time.
+"""
+
+_ATTEMPTS_TO_CONNECT = 2
+"""Fewer, because a firewall that drops packets looks the same."""
+
+_TIMEOUT_STATUSES = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.GATEWAY_TIMEOUT)
 
 _MACHINES = {"x86_64": "amd64", "aarch64": "arm64"}
 
@@ -86,8 +99,7 @@ def download(
         transfer.start()
     running = set(transfers)
     while running:
-        too_late = time.monotonic() > began + ANSWER_WITHIN + 1
-        for transfer in [t for t in running if t.finished or (too_late and not t.answered)]:
+        for transfer in [t for t in running if t.finished or t.stuck]:
             running.remove(transfer)
             if transfer.verified:
                 for program in transfer.archive.programs:
@@ -117,25 +129,39 @@ class Transfer(threading.Thread):
         self.size = self.received = 0
         self.answered = self.verified = self.finished = self.unwanted = False
         self.problem = ""
+        self._answer_due = math.inf
+
+    @property
+    def stuck(self) -> bool:
+        """Whether it has no answer although its timeouts are over, as when the lookup of the name hangs."""
+        return not self.answered and time.monotonic() > self._answer_due
 
     def run(self) -> None:
-        """Download, and check the file."""
-        try:
-            self.problem = self._fetch()
-            self.verified = not self.problem
-        except (OSError, http.client.HTTPException, ValueError) as error:
-            # An error status is an answer, too.
-            self.answered = self.answered or isinstance(error, urllib.error.HTTPError)
-            self.problem = f"{self._url} could not be downloaded ({error}). Trying another source, or building it."
+        """Download, again if that times out, and check the file."""
+        for attempt in range(ATTEMPTS):
+            patience = ANSWER_WITHIN * 2**attempt
+            # To connect, and then to answer.
+            self._answer_due = time.monotonic() + 2 * patience + 1
+            try:
+                self.problem = self._fetch(patience)
+                self.verified = not self.problem
+            except (OSError, http.client.HTTPException, ValueError) as error:
+                # An error status is an answer, too.
+                self.answered = self.answered or isinstance(error, urllib.error.HTTPError)
+                self.problem = f"{self._url} could not be downloaded ({error}). Trying another source, or building it."
+                if attempt + 1 < _attempts_after(error) and not self.unwanted:
+                    continue
+            break
         if not self.verified:
             self.file.unlink(missing_ok=True)
         self.finished = True
 
-    def _fetch(self) -> str:
+    def _fetch(self, patience: float) -> str:
         """Write the file. Returns a problem, or nothing."""
         archive, found = self.archive, hashlib.new(self.archive.algorithm)
+        self.received = 0
         with (
-            urllib.request.urlopen(self._url, timeout=ANSWER_WITHIN, context=_trusted()) as answer,  # noqa: S310
+            urllib.request.urlopen(self._url, timeout=patience, context=_trusted()) as answer,  # noqa: S310
             self.file.open("wb") as file,
         ):
             self.answered = True
@@ -156,6 +182,15 @@ class Transfer(threading.Thread):
                 f"{archive.checksum}. Somebody may have replaced it. {instead}"
             )
         return ""
+
+
+def _attempts_after(error: Exception) -> int:
+    """How many attempts a download gets in all if it fails like this."""
+    if isinstance(error, urllib.error.HTTPError):
+        return ATTEMPTS if error.code in _TIMEOUT_STATUSES else 1
+    if isinstance(error, urllib.error.URLError):
+        return _ATTEMPTS_TO_CONNECT if isinstance(error.reason, TimeoutError) else 1
+    return ATTEMPTS if isinstance(error, TimeoutError) else 1
 
 
 def _trusted() -> ssl.SSLContext:

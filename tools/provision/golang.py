@@ -162,7 +162,7 @@ class GoBuild:
         step = Step("Go modules")
         listing = "{{if .Stale}}stale\t{{.ImportPath}}\t{{.Dir}}{{end}}"
         command: list[str | Path] = [go, "list", "-deps", *self._flags, "-f", listing, *packages]
-        step.run(command, env=env, cwd=self._modules, on_line=take)
+        step.run_downloading(command, env=env, cwd=self._modules, on_line=take)
         step.done()
         return sizes
 

@@ -126,6 +126,29 @@ def download_kubernetes(version: str, folder: Path, pins: Path, prebuilt: str) -
     return bool(wanted)
 
 
+def download_program(name: str, folder: Path, pins: Path, prebuilt: str) -> bool:
+    """Download a program into `folder`, unless it is there. Returns whether the pinned program is there afterwards.
+
+    `prebuilt` is as for `Programs.download`.
+    """
+    archives = [archive for archive in pinned_archives(pins, this_platform()) if name in archive.programs]
+
+    def is_there() -> bool:
+        return _made_from(folder, name) in {archive.checksum for archive in archives}
+
+    for archive in archives:
+        if prebuilt != "off" and archive.usable and not is_there():
+            download(
+                [archive], folder / ".downloads", prebuilt, lambda a, n, file: _install(folder, n, file, a.checksum)
+            )
+    return is_there()
+
+
+def forget_download(name: str, folder: Path) -> None:
+    """Note that a program in `folder` is no longer the downloaded one, because it is about to be built."""
+    (folder / ".stamps" / name).unlink(missing_ok=True)
+
+
 def _made_from(folder: Path, name: str) -> str | None:
     """The checksum or recipe that a program was made from; None if it is missing."""
     stamp = folder / ".stamps" / name

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import sys
@@ -15,6 +16,10 @@ from provision.advice import advice_for
 
 REPORT_EVERY = 30.0
 """Seconds between two lines of progress where the output is not a terminal."""
+
+_ATTEMPTS = 3
+_TIMED_OUT = re.compile(r"i/o timeout|handshake timeout|timed out|gateway time-?out|deadline exceeded", re.IGNORECASE)
+_NO_NAME_SERVER = re.compile(r"\blookup \S+( on \S+)?: ")
 
 
 class ProvisionError(Exception):
@@ -77,6 +82,26 @@ class Step:
             failed = f"{self.title}: failed with exit code {process.returncode}"
             command_text = " ".join(str(part) for part in command)
             raise ProvisionError("\n".join([failed, command_text, output_text, "", *advice_for(output_text)]))
+
+    def run_downloading(
+        self,
+        command: Sequence[str | Path],
+        *,
+        env: Mapping[str, str],
+        cwd: Path,
+        on_line: Callable[[str], None] = lambda _: None,
+    ) -> None:
+        """Like `run`, for go, which gives up at the first download that times out: the command is then run again."""
+        for attempt in range(1, _ATTEMPTS + 1):
+            try:
+                self.run(command, env=env, cwd=cwd, on_line=on_line)
+            except ProvisionError as error:
+                server_was_slow = _TIMED_OUT.search(str(error)) and not _NO_NAME_SERVER.search(str(error))
+                if attempt == _ATTEMPTS or not server_was_slow:
+                    raise
+                self.warn("A download timed out. Trying again.")
+            else:
+                return
 
     def show_progress(self) -> None:
         """Show how long the step has taken and still takes: all the time on a terminal, else twice a minute."""

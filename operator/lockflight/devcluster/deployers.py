@@ -15,6 +15,7 @@ from typing import ClassVar
 
 from lockflight.assets import asset
 from lockflight.devcluster.cluster import Cluster, Progress
+from lockflight.devcluster.crds import wait_until_established
 from lockflight.devcluster.external import push_chart
 from lockflight.devcluster.programs import Program
 from lockflight.devcluster.state import LOOPBACK, CommandFailedError, DevClusterError, listening
@@ -38,6 +39,8 @@ class DeployerTool(ABC):
     """The resource of the objects that deploy."""
     programs: ClassVar[tuple[str, ...]]
     """Its processes, in the order in which they start. The last one applies objects."""
+    files: ClassVar[tuple[str, ...]] = ()
+    """What `make gitops` prepares to run them."""
 
     def __init__(self, cluster: Cluster, options: Sequence[str] = ()) -> None:
         """``options`` are added to the command line of the controller that applies objects."""
@@ -58,13 +61,13 @@ class DeployerTool(ABC):
     def install(self) -> None:
         """Create its CRDs, namespace, and accounts. Can be repeated. Raises `DevClusterError`."""
         manifests = self.manifests(self.cluster.tools)
-        if not manifests.is_dir():
+        if not (manifests.is_dir() and all((self._built / file).is_file() for file in self.files)):
             msg = f"{self.title} was not found in {self._built}: run `make gitops` in a checkout of Lockflight"
             raise DevClusterError(msg)
         namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.namespace}}
         self.cluster.api().apply(f"/api/v1/namespaces/{self.namespace}", namespace)
         self._apply(manifests)
-        self.cluster.kubectl("wait", "--for=condition=Established", "crd", "--all", "--timeout=2m")
+        wait_until_established(self.cluster.api())
         self._configure()
 
     def start(self) -> None:
@@ -105,6 +108,7 @@ class ArgoCD(DeployerTool):
     namespace = "argocd"
     resource = "applications"
     programs = ("argocd-redis", "argocd-repo-server", "argocd-application-controller")
+    files = ("argocd", "argocd-redis")
 
     def _configure(self) -> None:
         patches = {
@@ -123,7 +127,9 @@ class ArgoCD(DeployerTool):
         self.cluster.api().apply(f"/api/v1/namespaces/{self.namespace}/secrets/registry", registry)
 
     def _program(self, name: str, port: int) -> Program:
-        redis, repositories, controller = self.programs
+        redis, repositories, _ = self.programs
+        if name == redis:
+            return Program(name, (f"{LOOPBACK}:{port}",), executable=self._built / redis)
         folder = self.cluster.data(self.name)
         for part in ("tls", "ssh", "plugins"):
             (folder / part).mkdir(exist_ok=True)
@@ -137,7 +143,7 @@ class ArgoCD(DeployerTool):
             # Relative to the state folder, because the path of a socket must be short.
             "ARGOCD_ASK_PASS_SOCK": "argocd-ask-pass.sock",
         }
-        arguments: tuple[str, ...] = (f"{LOOPBACK}:{port}",)
+        arguments: tuple[str, ...]
         if name == repositories:
             arguments = (
                 f"--address={LOOPBACK}",
@@ -147,7 +153,7 @@ class ArgoCD(DeployerTool):
                 f"--redis={self._address(redis)}",
                 "--disable-tls",
             )
-        elif name == controller:
+        else:
             # With this, https://kubernetes.default.svc means the cluster of the kubeconfig.
             env |= {"ARGOCD_FAKE_IN_CLUSTER": "true", "KUBECONFIG": self._kubeconfig(name)}
             arguments = (
@@ -159,7 +165,7 @@ class ArgoCD(DeployerTool):
                 f"--metrics-port={port}",
                 *self._options,
             )
-        # One program acts as all three, depending on the name by which it is called.
+        # One program acts as both parts of Argo CD, depending on the name by which it is called.
         link = folder / name
         link.unlink(missing_ok=True)
         link.symlink_to(self._built / self.name)
@@ -174,6 +180,7 @@ class Flux(DeployerTool):
     namespace = "flux-system"
     resource = "kustomizations"
     programs = ("source-controller", "kustomize-controller")
+    files = programs
 
     def _configure(self) -> None:
         self._apply(Path(__file__).parent / "flux-rbac.yaml")

@@ -3,17 +3,20 @@
 import hashlib
 import io
 import re
+import socket
 import tarfile
 import threading
 import zipfile
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from provision import downloads
 from provision.downloads import download, pinned_archives, this_platform
 from provision.golang import required_modules
+from provision.programs import download_program
 
 from tests.documents import ROOT
 from tests.unit.provision.conftest import Checkout
@@ -41,6 +44,9 @@ class Mirror(ThreadingHTTPServer):
         self.content_type = "application/octet-stream"
         self.claims = 0
         self.silent = False
+        self.mishaps: list[str | int] = []
+        """What happens to the next requests: `silence`, `stall` after the first byte, or a status."""
+        self.requests = 0
         self.ended = threading.Event()
         super().__init__(("127.0.0.1", 0), MirrorRequest)
 
@@ -53,15 +59,22 @@ class MirrorRequest(BaseHTTPRequestHandler):
     server: Mirror
 
     def do_GET(self) -> None:
-        if self.server.silent:
+        self.server.requests += 1
+        mishap = self.server.mishaps.pop(0) if self.server.mishaps else None
+        if self.server.silent or mishap == "silence":
             self.server.ended.wait()
+            return
+        if isinstance(mishap, int):
+            self.send_error(mishap)
             return
         content = self.server.files[self.path]
         self.send_response(200)
         self.send_header("Content-Type", self.server.content_type)
         self.send_header("Content-Length", str(len(content) + self.server.claims))
         self.end_headers()
-        self.wfile.write(content)
+        self.wfile.write(content[:1] if mishap == "stall" else content)
+        if mishap == "stall":
+            self.server.ended.wait()
 
     def log_message(self, *_: object) -> None:
         """Say nothing."""
@@ -209,12 +222,58 @@ def test_an_unresponsive_server_is_given_up_after_seconds(
     assert f"no answer from {mirror.url.removeprefix('http://')}" in capsys.readouterr().out
 
 
+def _download_scheduler(checkout: Checkout, mirror: str) -> bool:
+    return download_program("kube-scheduler", checkout.bin, checkout.root / "tools/prebuilt.toml", mirror)
+
+
+@pytest.mark.parametrize("mishap", ["silence", "stall", 504])
+def test_a_download_that_times_out_is_tried_again(
+    pinned: Checkout, mirror: Mirror, monkeypatch: pytest.MonkeyPatch, mishap: str | int
+) -> None:
+    monkeypatch.setattr(downloads, "ANSWER_WITHIN", 1.0)
+    mirror.mishaps = [mishap]
+    assert _download_scheduler(pinned, mirror.url)
+    assert (pinned.bin / "kube-scheduler").read_bytes() == SCHEDULER
+
+
+@pytest.mark.parametrize(("status", "requests"), [(504, 3), (404, 1)])
+def test_only_timeouts_are_tried_again_and_not_forever(
+    pinned: Checkout, mirror: Mirror, status: int, requests: int
+) -> None:
+    mirror.mishaps = [status] * 5
+    assert not _download_scheduler(pinned, mirror.url)
+    assert mirror.requests == requests
+
+
+@pytest.mark.parametrize(
+    ("error", "attempts"),
+    [(socket.gaierror(socket.EAI_AGAIN, "no name server"), 1), (ConnectionRefusedError(), 1), (TimeoutError(), 2)],
+)
+def test_a_machine_without_a_network_tries_only_once(
+    pinned: Checkout, mirror: Mirror, monkeypatch: pytest.MonkeyPatch, error: OSError, attempts: int
+) -> None:
+    connect = Mock(side_effect=error)
+    monkeypatch.setattr(socket, "create_connection", connect)
+    assert not _download_scheduler(pinned, mirror.url)
+    assert connect.call_count == attempts
+
+
+def test_a_single_program_is_downloaded_once_and_not_if_downloads_are_off(pinned: Checkout, mirror: Mirror) -> None:
+    assert not _download_scheduler(pinned, "off")
+    assert _download_scheduler(pinned, mirror.url)
+    assert _download_scheduler(pinned, mirror.url)
+    assert mirror.requests == 1
+
+
 def test_prebuilt_programs_have_the_versions_of_go_mod() -> None:
     modules = required_modules(ROOT / "tools/go.mod")
     kubernetes = modules["k8s.io/kubernetes"].rpartition(".")[0]
     wanted = {"helm": modules["helm.sh/helm/v4"], "kwok": modules["sigs.k8s.io/kwok"]}
     cosign = required_modules(ROOT / "tools/cosign/go.mod")["github.com/sigstore/cosign/v3"]
     wanted["cosign"] = cosign.removeprefix("v").rpartition(".")[0]
+    # Any release of the major version that would be built.
+    argocd = required_modules(ROOT / "tools/gitops/argocd/go.mod")["github.com/argoproj/argo-cd/v3"]
+    wanted["argocd"] = f"-{argocd.removeprefix('v').partition('.')[0]}."
     for platform in ("linux-amd64", "linux-arm64", "darwin-amd64", "darwin-arm64"):
         archives = pinned_archives(ROOT / "tools/prebuilt.toml", platform)
         assert {"cosign", "etcd", "helm", "kube-apiserver", "kubectl", "kwok"} <= {
