@@ -209,6 +209,6 @@ async def test_everything_that_released_versions_stored_has_a_pipeline(format_: 
                 assert not re.search(r"cannot be read|Gate \w+ closed", board), situation
                 pages += [await text(browser, path) for path in set(re.findall(r'(/pipelines/[^"#]+)"', board))]
         await client.close()
-    assert not missing(
-        " ".join(pages), "Needs CAB approval Earliest now", "Test failed, rolled back Tue", "Needs sign-off Since"
-    )
+    stores_missing_roles = format_ not in ("format-1", "format-2")
+    sign_off = "Needs QA sign-off Since" if stores_missing_roles else "Needs sign-off Since"
+    assert not missing(" ".join(pages), "Needs CAB approval Earliest now", "Test failed, rolled back Tue", sign_off)
