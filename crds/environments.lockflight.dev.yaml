@@ -2357,6 +2357,64 @@ spec:
                       description: Name of the application.
                       maxLength: 253
                       type: string
+                    components:
+                      description: 'In state Mixed, after a failure: what runs of each component. The other fields then
+                        describe the last complete deployment.'
+                      items:
+                        description: The deployed revision of one Helm release.
+                        properties:
+                          digest:
+                            description: Digest of that Release. Absent if it was deleted.
+                            maxLength: 71
+                            pattern: ^sha256:[0-9a-f]{64}$
+                            type: string
+                          helmRelease:
+                            description: Name of the Helm release.
+                            maxLength: 253
+                            type: string
+                          plan:
+                            description: First 40 characters of the digest of the plan that deployed it.
+                            maxLength: 253
+                            type: string
+                          promotionUID:
+                            description: UID of the Promotion that deployed it first.
+                            maxLength: 64
+                            type: string
+                          release:
+                            description: The Release that it belongs to. Absent if that was deleted.
+                            maxLength: 253
+                            type: string
+                          releaseDigest:
+                            description: First 40 characters of the release digest.
+                            maxLength: 253
+                            type: string
+                          revision:
+                            description: The deployed revision.
+                            format: int64
+                            type: integer
+                          verified:
+                            description: Whether that deployment was verified.
+                            type: boolean
+                          verifiedAt:
+                            description: If so, when the Release was last verified here.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          version:
+                            description: Version of that Release.
+                            maxLength: 253
+                            type: string
+                        required:
+                        - helmRelease
+                        - revision
+                        - version
+                        - releaseDigest
+                        - plan
+                        - promotionUID
+                        - verified
+                        type: object
+                      maxItems: 32
+                      type: array
                     deployedAt:
                       description: When Helm had deployed it.
                       format: date-time
@@ -2409,7 +2467,7 @@ spec:
                       maxItems: 32
                       type: array
                     state:
-                      description: Phase of that Promotion.
+                      description: Phase of that Promotion, Mixed, or PartlyRemoved.
                       maxLength: 32
                       type: string
                     verifiedAt:

@@ -947,6 +947,63 @@ spec:
               inUse:
                 description: True while the promotion runs. It cannot be deleted then.
                 type: boolean
+              left:
+                description: 'After a failure or an abort that changed the target: what ran there when it ended.'
+                items:
+                  description: The deployed revision of one Helm release.
+                  properties:
+                    digest:
+                      description: Digest of that Release. Absent if it was deleted.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    helmRelease:
+                      description: Name of the Helm release.
+                      maxLength: 253
+                      type: string
+                    plan:
+                      description: First 40 characters of the digest of the plan that deployed it.
+                      maxLength: 253
+                      type: string
+                    promotionUID:
+                      description: UID of the Promotion that deployed it first.
+                      maxLength: 64
+                      type: string
+                    release:
+                      description: The Release that it belongs to. Absent if that was deleted.
+                      maxLength: 253
+                      type: string
+                    releaseDigest:
+                      description: First 40 characters of the release digest.
+                      maxLength: 253
+                      type: string
+                    revision:
+                      description: The deployed revision.
+                      format: int64
+                      type: integer
+                    verified:
+                      description: Whether that deployment was verified.
+                      type: boolean
+                    verifiedAt:
+                      description: If so, when the Release was last verified here.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    version:
+                      description: Version of that Release.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - helmRelease
+                  - revision
+                  - version
+                  - releaseDigest
+                  - plan
+                  - promotionUID
+                  - verified
+                  type: object
+                maxItems: 32
+                type: array
               missingSignOffs:
                 description: The roles that are asked now, with the number of sign-offs that each still lacks.
                 items:
@@ -2472,6 +2529,11 @@ spec:
                       type: array
                     verifiedAt:
                       description: When all verifications there had passed.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    watchedAt:
+                      description: When the watch period before the next cluster had passed.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string

@@ -916,6 +916,13 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              countedApprovals:
+                description: 'For an activity: indexes of the approvals that count, or that counted when it began.'
+                items:
+                  format: int64
+                  type: integer
+                maxItems: 32
+                type: array
               covers:
                 description: 'For each environment: all releases since the running one. Kept once the change is used there.
                   Not part of the plan digest.'
@@ -2004,11 +2011,23 @@ spec:
                 items:
                   description: An environment that a promotion changed under this approval.
                   properties:
+                    approvals:
+                      description: Indexes of the approvals that opened gate ChangeControl, in any cluster. Absent if
+                        an older operator started the promotion.
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     at:
                       description: When.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    earlierReviews:
+                      description: The number of reviews that the change had at that time. They no longer count.
+                      format: int64
+                      type: integer
                     environment:
                       description: Name of the environment. For a bulk change, stack/environment.
                       maxLength: 253

@@ -264,6 +264,123 @@ spec:
                     rule: 'has(self.canary) ? has(self.pause) != has(self.skip) : !has(self.pause) && !has(self.skip)'
                 maxItems: 32
                 type: array
+              authorization:
+                description: 'What permitted the start. With several clusters: the latest start.'
+                properties:
+                  approvals:
+                    description: The approvals that counted. Absent for the rollback of what an older operator deployed.
+                    items:
+                      description: An approval that counted.
+                      properties:
+                        by:
+                          description: User who wrote the entry.
+                          maxLength: 253
+                          type: string
+                        condition:
+                          description: The condition under which it was given.
+                          maxLength: 1024
+                          type: string
+                        index:
+                          description: Index of the entry in the approvals of the change, starting at 0.
+                          format: int64
+                          type: integer
+                        onBehalfOf:
+                          description: Person who decided, if that is somebody else.
+                          maxLength: 253
+                          type: string
+                        role:
+                          description: The role in which it counted.
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        ticket:
+                          description: Key of the ticket from which the connector relayed it.
+                          maxLength: 100
+                          pattern: ^[A-Za-z0-9][-A-Za-z0-9_.:]*$
+                          type: string
+                      required:
+                      - index
+                      - role
+                      - by
+                      type: object
+                    maxItems: 32
+                    type: array
+                  backOut:
+                    description: 'true: a rollback under the change that it reverts, on the approvals of that deployment.'
+                    enum:
+                    - true
+                    type: boolean
+                  changeType:
+                    description: Type of the change that was used, if one is required.
+                    enum:
+                    - Standard
+                    - Normal
+                    - Emergency
+                    type: string
+                  freezes:
+                    description: Active freezes that did not stop it.
+                    items:
+                      description: An active freeze that did not stop the promotion.
+                      properties:
+                        freeze:
+                          description: The freeze as namespace/name.
+                          maxLength: 512
+                          type: string
+                        overriddenBy:
+                          description: Indexes of the approvals that overrode it. Empty if the freeze itself exempts the
+                            promotion.
+                          items:
+                            format: int64
+                            type: integer
+                          maxItems: 32
+                          type: array
+                      required:
+                      - freeze
+                      type: object
+                    maxItems: 64
+                    type: array
+                  incident:
+                    description: 'For an emergency: its incident.'
+                    properties:
+                      id:
+                        description: Incident number in your incident tracker, such as INC-77.
+                        maxLength: 64
+                        minLength: 1
+                        pattern: ^\S+$
+                        type: string
+                      openedAt:
+                        description: When the incident was opened. Cannot be in the future.
+                        format: date-time
+                        pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                        type: string
+                      severity:
+                        description: Severity of an incident. Sev1 is the highest.
+                        enum:
+                        - Sev1
+                        - Sev2
+                        - Sev3
+                        - Sev4
+                        type: string
+                    required:
+                    - id
+                    - severity
+                    - openedAt
+                    type: object
+                  maySkipMetrics:
+                    description: 'true: an approved emergency whose rules let it continue if metrics have no value.'
+                    enum:
+                    - true
+                    type: boolean
+                  skipped:
+                    description: The gates that an emergency skipped.
+                    items:
+                      maxLength: 32
+                      type: string
+                    maxItems: 16
+                    type: array
+                type: object
+                x-kubernetes-map-type: atomic
               beside:
                 description: Other applications that were running and verified in the environment when this release was
                   verified.
@@ -830,6 +947,49 @@ spec:
               inUse:
                 description: True while the promotion runs. It cannot be deleted then.
                 type: boolean
+              left:
+                description: 'After a failure or an abort that changed the target: what ran there when it ended.'
+                items:
+                  description: The deployed revision of one Helm release.
+                  properties:
+                    helmRelease:
+                      description: Name of the Helm release.
+                      maxLength: 253
+                      type: string
+                    plan:
+                      description: First 40 characters of the digest of the plan that deployed it.
+                      maxLength: 253
+                      type: string
+                    promotionUID:
+                      description: UID of the Promotion that deployed it first.
+                      maxLength: 64
+                      type: string
+                    releaseDigest:
+                      description: First 40 characters of the release digest.
+                      maxLength: 253
+                      type: string
+                    revision:
+                      description: The deployed revision.
+                      format: int64
+                      type: integer
+                    verified:
+                      description: Whether that deployment was verified.
+                      type: boolean
+                    version:
+                      description: Version of the Release that it belongs to.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - helmRelease
+                  - revision
+                  - version
+                  - releaseDigest
+                  - plan
+                  - promotionUID
+                  - verified
+                  type: object
+                maxItems: 32
+                type: array
               missingSignOffs:
                 description: The roles that are asked now, with the number of sign-offs that each still lacks.
                 items:

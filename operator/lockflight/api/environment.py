@@ -55,6 +55,7 @@ from lockflight.api.environment_rules import (
 from lockflight.api.governance import Governance, RuleStatus
 from lockflight.api.identities import Identities
 from lockflight.api.restored import Restorable
+from lockflight.api.running import RunningComponents
 
 
 class Require(StrEnum):
@@ -534,11 +535,16 @@ class TargetStatus(Schema):
     plan_digest: Digest = Field(description="Digest of the deployed plan.")
     promotion_uid: Uid = Field(alias="promotionUID", description="UID of the Promotion that deployed it.")
     promotion: ObjectName = Field(description="Name of the Promotion that deployed it.")
-    state: Annotated[str, Field(max_length=32, description="Phase of that Promotion.")]
+    state: Annotated[str, Field(max_length=32, description="Phase of that Promotion, Mixed, or PartlyRemoved.")]
     deployed_at: Time = Field(description="When Helm had deployed it.")
     verified_at: Time | None = Field(None, description="When all verifications had passed.")
     revisions: Annotated[tuple[HelmRevision, ...], Field(max_length=32)] = Field(
         (), description="Latest Helm revisions created by Lockflight. Later revisions were created by somebody else."
+    )
+    components: RunningComponents | None = Field(
+        None,
+        description="In state Mixed, after a failure: what runs of each component. The other fields then describe the "
+        "last complete deployment.",
     )
 
 

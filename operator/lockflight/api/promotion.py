@@ -41,6 +41,7 @@ from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
 from lockflight.api.replacing import MAX_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
+from lockflight.api.running import RunningComponents
 
 
 class Action(StrEnum):
@@ -331,6 +332,7 @@ class WaveStatus(Schema):
     canaries: Annotated[tuple[CanaryStatus, ...], Field(max_length=MAX_CANARIES)] | None = Field(
         None, description="The canaries there, once it is done."
     )
+    watched_at: Time | None = Field(None, description="When the watch period before the next cluster had passed.")
 
 
 class SignOff(Decision):
@@ -452,6 +454,9 @@ class PromotionStatus(Schema):
     finished_at: Time | None = Field(None, description="When the promotion reached a final phase.")
     in_use: bool = Field(False, description="True while the promotion runs. It cannot be deleted then.")
     history: Annotated[tuple[HistoryEntry, ...], Field(max_length=32)] = ()
+    left: RunningComponents | None = Field(
+        None, description="After a failure or an abort that changed the target: what ran there when it ended."
+    )
     authorization: Authorization | None = None
 
 

@@ -217,6 +217,7 @@ FIRST_DEPLOYMENT = "FirstDeployment"
 NOT_FIRST_DEPLOYMENT = "NotFirstDeployment"
 NO_ROLLBACK_TARGET = "NoRollbackTarget"
 IRREVERSIBLE = "Irreversible"
+NOT_A_ROLLBACK = "NotARollback"
 
 DEBT_OVERDUE = "DebtOverdue"
 

@@ -16,7 +16,7 @@ from lockflight.cli.objects import get, parse
 from lockflight.cli.options import confirm, environment_option, yes_option
 from lockflight.cli.promote import ensure_promotion, note_next_step
 from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
-from lockflight.operations.rollbacks import covering_change, ensure_change
+from lockflight.operations.rollbacks import covering_change, ensure_change, refuse_closed_way
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
 
@@ -62,14 +62,15 @@ def rollback(
     target = get(app, Environment, environment)
     running = runs_there(app, target, application)
     release = get(app, Release, to) if to else ran_before(app, target, running)
+    refuse_closed_way(app, target, running, release)
     request = _request(Action.ROLLBACK, release, target, given)
-    question = f"Roll {running.application} in {environment} back from {running.release} to {release.metadata.name}?"
+    origin = "" if running.release == release.metadata.name else f" from {running.release}"
+    question = f"Roll {running.application} in {environment} back{origin} to {release.metadata.name}?"
     # Scripts, which have no terminal, need no --yes: an incident is no time to find out.
     if app.terminal() and not confirm(app, question, yes=yes):
         output.note("nothing was changed")
         return
-    before = ran_before(app, target, running) if to is None else None
-    _create_promotion(app, request, change or covering_change(app, target, running, release, before))
+    _create_promotion(app, request, change or covering_change(app, target, running, release))
 
 
 @click.command(cls=Command)

@@ -14,6 +14,7 @@ from lockflight.api.release import Release
 from lockflight.operations.errors import (
     AlreadyExistsError,
     CliError,
+    ForbiddenError,
 )
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
@@ -25,7 +26,13 @@ from lockflight.operations.promotions import TRIES, numbered, requires_change
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.back_out import back_out_until
+from lockflight.policy.changes.bulk import qualified_name
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.environments.waves import environment_targets
+from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
+from lockflight.policy.terms.versions import version_order
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,40 +85,78 @@ def ran_before(app: Session, target: Environment, running: TargetStatus) -> Rele
 
 
 def earlier_releases(app: Session, target: Environment, running: TargetStatus) -> list[Release]:
-    """The verified releases that ran before the running one, the latest first."""
-    name = target.metadata.name
-    deployed = [
-        (row.deployed_at, release)
-        for release in list_all(app, Release, app.namespace)
-        for row in release.status.environments
-        if release.spec.application == running.application
-        and release.metadata.name != running.release
-        and (row.name, row.environment_uid, row.digest) == (name, target.metadata.uid, release.status.digest)
-        and row.verified_at is not None
-        and row.deployed_at <= running.deployed_at
+    """The verified releases that ran before what runs now, the latest first. A higher version is no way back.
+
+    If a later deployment has not completed, the first is the release that it began to replace.
+    """
+    history = _history(app, target, running)
+    last = history.last_change()
+    is_half_replaced = running.components is not None or (
+        last is not None and last.spec.action is Action.DEPLOY and last.spec.release_ref.name != running.release
+    )
+    others = [each for each in history.verified_releases() if is_half_replaced or each.metadata.name != running.release]
+    # Only the few higher versions need the whole question.
+    highest = version_order(running.version)
+    return [
+        release
+        for release in others
+        if version_order(release.spec.version) <= highest or way_back(history, release).higher_than is None
     ]
-    return [release for _, release in sorted(deployed, key=lambda pair: pair[0], reverse=True)]
+
+
+def refuse_closed_way(app: Session, target: Environment, running: TargetStatus, release: Release) -> None:
+    """Raise CliError if gate RollbackPlan would deny the rollback, so that nobody is asked to approve it."""
+    way, name = way_back(_history(app, target, running), release), release.metadata.name
+    problem = f"{target.metadata.name} cannot go back to {name}: {way.obstacle}"
+    if way.irreversible is not None:
+        raise CliError(problem, advice="deploy a new version instead")
+    if way.higher_than is not None:
+        raise CliError(problem, advice=f"run {app.command(f'promote {name} --env {target.metadata.name}')}")
+
+
+def _history(app: Session, target: Environment, running: TargetStatus) -> TargetHistory:
+    """The history of a target, as far as people can read it."""
+    name, application = target.metadata.name, running.application
+    releases = {r.metadata.name: r for r in list_all(app, Release, app.namespace) if r.spec.application == application}
+    promotions = TargetPromotions(
+        p
+        for p in list_all(app, Promotion, app.namespace)
+        if p.spec.environment_ref.name == name and promoted_application(p) == application
+    )
+    return TargetHistory(name, target.metadata.uid, promotions, ApplicationReleases(releases), shown=running)
 
 
 def covering_change(
-    app: Session, target: Environment, running: TargetStatus, release: Release, before: Release | None
+    app: Session, target: Environment, running: TargetStatus, release: Release, before: Release | None = None
 ) -> str | None:
-    """The change under which the running release was deployed, if it still covers the rollback."""
+    """The change under which the running release was deployed, if it still covers the rollback.
+
+    A bulk change is named ``namespace/name``. ``before`` is the release that ran before, if the caller knows it.
+    """
+    before = before or next(iter(earlier_releases(app, target, running)), None)
     if before is None or before.metadata.name != release.metadata.name:
         return None
-    for change in list_all(app, ChangeRequest, app.namespace):
+    last = _history(app, target, running).last_change()
+    uid = last.metadata.uid if last is not None else running.promotion_uid
+    named = last.status.change if last is not None else None
+    bulk_namespace = (named or "").rpartition("/")[0]
+    try:
+        return _change_that_deployed(app, uid, (app.namespace, bulk_namespace or app.root))
+    except ForbiddenError:
+        # A team may not be allowed to read bulk changes. The gate knows whether this one still covers the rollback.
+        return named if bulk_namespace else None
+
+
+def _change_that_deployed(app: Session, uid: str, namespaces: Iterable[str]) -> str | None:
+    """The change of a deployment, if it still covers its rollback. A namespace is only read if need be."""
+    for change in (each for namespace in namespaces for each in list_all(app, ChangeRequest, namespace)):
         until = back_out_until(change)
         # Right after a deployment, the change has the use, but may not have the phase Implement yet.
         is_open = change.status.phase is None or not change.status.phase.ended
-        if (
-            is_open
-            and (until is None or app.now() < until)
-            and any(
-                (use.environment, use.promotion_uid) == (target.metadata.name, running.promotion_uid)
-                for use in change.status.used_by
-            )
-        ):
-            return change.metadata.name
+        has_deployed = any(use.promotion_uid == uid and not use.rollback for use in change.status.used_by)
+        if is_open and has_deployed and (until is None or app.now() < until):
+            meta = change.metadata
+            return meta.name if meta.namespace == app.namespace else qualified_name(meta.namespace, meta.name)
     return None
 
 

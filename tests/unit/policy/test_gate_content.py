@@ -183,9 +183,9 @@ def test_a_release_on_hold_cannot_enter_further_environments() -> None:
     assert "found in triage" in found.message
 
 
-def test_a_release_on_hold_can_be_deployed_again_where_it_was_verified() -> None:
+def test_a_release_on_hold_is_not_deployed_again_where_it_was_verified() -> None:
     reached = release(hold={"reason": "x"}, passed=(passage("uat"), passage("production")))
-    assert verdict(reasons.HOLD, world(release=reached)).open
+    assert not verdict(reasons.HOLD, world(release=reached)).open
     failed = release(hold={"reason": "x"}, passed=(passage("uat"), passage("production", verified_at=None)))
     assert not verdict(reasons.HOLD, world(release=failed)).open
 

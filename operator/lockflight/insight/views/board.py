@@ -14,6 +14,7 @@ from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.drift import drift_in
+from lockflight.policy.environments.running import describe_components
 from lockflight.policy.environments.waves import is_in_all_clusters
 
 WITHOUT_SUCCESS: Final = {
@@ -259,11 +260,16 @@ def _cell(
     return Cell(runs, tuple(parts), versions, drifted, tuple(targets))
 
 
+def running_version(target: TargetStatus) -> str:
+    """The version that runs in one cluster, or that of each component if a failure has left them mixed."""
+    return f"mixed [{describe_components(target.components)}]" if target.components else target.version
+
+
 def _versions(targets: Sequence[TargetStatus]) -> str:
     """The version that runs, or that of each cluster."""
     by_version: dict[str, list[str]] = {}
     for target in targets:
-        by_version.setdefault(target.version, []).append(cluster_of(target.namespace))
+        by_version.setdefault(running_version(target), []).append(cluster_of(target.namespace))
     if len(by_version) < 2:
         return next(iter(by_version), "")
     return ", ".join(f"{version} ({', '.join(clusters)})" for version, clusters in by_version.items())

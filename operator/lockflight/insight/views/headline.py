@@ -115,6 +115,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.STEPS_MISSING: "Needs rollback steps",
         reasons.FIRST_DEPLOYMENT: "Rollback plan does not fit",
         reasons.NOT_FIRST_DEPLOYMENT: "Rollback plan does not fit",
+        reasons.NOT_A_ROLLBACK: "Higher version, no rollback",
         reasons.NO_ROLLBACK_TARGET: "Nothing to roll back to",
         reasons.IRREVERSIBLE: "Cannot be rolled back",
         reasons.DEBT_OVERDUE: "Follow-up overdue",

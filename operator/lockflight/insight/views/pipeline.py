@@ -58,7 +58,9 @@ class Place:
     @property
     def versions(self) -> str:
         """The version that runs, or all of them if the clusters differ."""
-        return " / ".join(dict.fromkeys(target.version for target in self.targets))
+        return " / ".join(
+            dict.fromkeys(each.version for target in self.targets for each in target.components or (target,))
+        )
 
     @property
     def health(self) -> Headline | None:
@@ -86,6 +88,8 @@ class Place:
 
 def _verification(target: TargetStatus) -> Headline:
     """Whether what runs has passed its verifications."""
+    if target.components:
+        return Headline("Mixed after a failure", Tone.BAD)
     if target.state == Phase.FAILED:
         return Headline("Left after a failure", Tone.BAD)
     if target.state == "PartlyRemoved":

@@ -59,6 +59,8 @@ _BY_REASON = {
     "lockflight -n {stack} remove {application} --env {environment} --reason WHY --assessment RISK "
     "--security-impact IMPACT",
     reasons.UPSTREAM_RETIRED: "the platform team removes it from promotesFrom of {environment}",
+    reasons.UNSUPPORTED_BY_TOOL: f"change the chart or its values as the message says; {_ANOTHER_VERSION}; or the "
+    "platform team chooses Helm in spec.deployer of {environment}",
     reasons.NEVER_VERIFIED_IN_ENVIRONMENT: "choose a release that ran here: lockflight -n {stack} board",
     reasons.NOT_RUNNING_UPSTREAM: "promote it upstream again, and keep it running there",
     reasons.FREEZE_INVALID: "its owner corrects it, or lifts it: {lift}",

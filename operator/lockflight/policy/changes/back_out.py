@@ -11,9 +11,9 @@ from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import failed_watch, is_inconclusive
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
-from lockflight.policy.environments.revisions import newest_revision, revision_is_verified
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
-from lockflight.policy.terms.plan import short_digest
 from lockflight.policy.terms.versions import version_order
 
 DEFAULT_BACK_OUT: Final = timedelta(hours=24)
@@ -107,8 +107,8 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
             covered=False,
             message=f"change {name} does not cover a rollback{deadline}: create a change for the rollback",
         )
-    tops = (newest_revision(s.revisions, helm_release) for helm_release in {r.helm_release for r in s.revisions})
-    if not {top.promotion_uid for top in tops if top is not None} & deployed:
+    history = TargetHistory.of(s)
+    if not {top.promotion_uid for top in history.newest()} & deployed:
         return BackOut(
             covered=False,
             message=(
@@ -116,7 +116,7 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
                 "or create a change for the rollback"
             ),
         )
-    if not _ran_before(s, deployed):
+    if s.release is None or not way_back(history, s.release, undoing=deployed).is_direct:
         return BackOut(
             covered=False,
             message=(
@@ -129,19 +129,3 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
         message=f"change {name} covers this rollback until {local_or_utc(until, zone_name(s.calendar))}",
         until=until,
     )
-
-
-def _ran_before(s: Snapshot, deployed: Collection[str]) -> bool:
-    """Return whether this release ran here before ``deployed``, in each Helm release that those still determine."""
-    digest = short_digest(s.release.status.digest or "") if s.release else ""
-    digests: set[str] = set()
-    for name in {r.helm_release for r in s.revisions}:
-        top, revisions = newest_revision(s.revisions, name), [r for r in s.revisions if r.helm_release == name]
-        if top is None or top.promotion_uid not in deployed:
-            # Already rolled back, or not changed at all.
-            continue
-        first = min(r.revision for r in revisions if r.promotion_uid in deployed)
-        before = newest_revision(tuple(r for r in revisions if r.revision < first and revision_is_verified(s, r)), name)
-        if before is not None:
-            digests.add(before.release_digest)
-    return digests == {digest}

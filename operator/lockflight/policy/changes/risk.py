@@ -13,6 +13,7 @@ from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseSpec
 from lockflight.api.replacing import ImmutableChange
+from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.plans.difference import (
     PlanDifference,
     VersionStep,
@@ -67,6 +68,8 @@ class Facts:
     """Objects that cannot be updated."""
     digest_version: int = DIGEST_VERSION
     """That of the plan. People approved it with the risk that this version computes."""
+    unhealthy: bool = False
+    """Whether this release has failed a watch period here."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,10 +78,12 @@ class Risk:
 
     level: RiskLevel
     reasons: tuple[str, ...]
+    unhealthy: bool = False
+    """Whether the release has failed a watch period there, so that people have to decide about it."""
 
 
 def compute_risk(facts: Facts) -> Risk:
-    """Add up the points: 3 are Medium, 6 are High. The risk is always High if something cannot be rolled back."""
+    """Add up the points: 3 are Medium, 6 are High. What cannot be rolled back or was unhealthy here is High."""
     if isinstance(facts.delta, str):
         return Risk(RiskLevel.HIGH, (f"it is not known what would change: {facts.delta}",))
     difference = facts.delta
@@ -89,10 +94,13 @@ def compute_risk(facts: Facts) -> Risk:
     total = sum(points for points, _ in factors)
     level = RiskLevel.HIGH if total >= HIGH_FROM else RiskLevel.MEDIUM if total >= MEDIUM_FROM else RiskLevel.LOW
     reasons = [f"+{points} {reason}" for points, reason in factors]
+    if facts.unhealthy:
+        level = RiskLevel.HIGH
+        reasons.insert(0, "High: this release failed its watch period here")
     if facts.irreversible:
         level = RiskLevel.HIGH
         reasons.insert(0, f"High: {', '.join(facts.irreversible)} cannot be rolled back")
-    return Risk(level, tuple(reasons))
+    return Risk(level, tuple(reasons), facts.unhealthy)
 
 
 def declared_risk(risk: DeclaredRisk | None) -> RiskLevel | None:
@@ -119,7 +127,13 @@ def failure_history(
         if p.spec.environment_ref.name == environment and p.metadata.uid not in ignored_promotions
     )
     latest = tuple(islice(deployments, HISTORY_LENGTH))
-    return sum(p.status.phase in FAILED_PHASES for p in latest), len(latest)
+    return sum(p.status.phase in FAILED_PHASES or failed_watch(p) is not None for p in latest), len(latest)
+
+
+def failed_watch_in(environment: str, release: Release, ignored_promotions: Collection[str] = ()) -> bool:
+    """Return whether the release failed a watch period in the environment, and has not passed one since."""
+    passages = (each for each in release.status.environments if each.name == environment)
+    return any(each.unhealthy and each.promotion_uid not in ignored_promotions for each in passages)
 
 
 def rollback_rehearsals(
@@ -233,6 +247,7 @@ def target_risk(inputs: GateInput) -> Risk:
             rehearsed=inputs.snapshot.rollback_tested_in,
             immutable=inputs.snapshot.immutable,
             digest_version=plan.digest_version if isinstance(plan, Plan) else DIGEST_VERSION,
+            unhealthy=failed_watch_in(inputs.effective.name, inputs.release, own_uses),
         )
     )
 

@@ -95,6 +95,8 @@ class PatternTarget:
     delta: PlanDifference | str
     risk: RiskLevel
     """The computed risk."""
+    unhealthy: bool = False
+    """Whether the release has failed a watch period there."""
 
 
 def check_pattern(
@@ -145,6 +147,8 @@ def _exceeding(pattern: Pattern, target: PatternTarget) -> Iterator[str]:
         yield f"application {target.application} (allowed: {', '.join(pattern.applications)})"
     if target.environment not in pattern.environments:
         yield f"environment {target.environment} (allowed: {', '.join(pattern.environments)})"
+    if target.unhealthy:
+        yield f"a release that failed its watch period in {target.environment}"
     changes = target.delta
     if isinstance(changes, str):
         yield changes

@@ -1,4 +1,4 @@
-"""Reads Helm's history: which verified revision to roll back to, what was applied since, and what a removal deletes."""
+"""Reads Helm's history: which revisions a promotion starts from or returns to, and what a removal deletes."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -7,12 +7,12 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
-from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.snapshot import ApplicationReleases, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, RemovedHelmRelease, Revision, short_digest
 from lockflight.policy.terms.verdicts import format_utc
-
-_KEPT = (HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED)
 
 
 def rollback_revisions(s: Snapshot) -> Mapping[str, int]:
@@ -20,53 +20,26 @@ def rollback_revisions(s: Snapshot) -> Mapping[str, int]:
 
     Lockflight never rolls back to a revision that it did not verify here.
     """
-    newest = {r.helm_release: 0 for r in s.revisions}
-    for r in s.revisions:
-        if r.revision > newest[r.helm_release] and revision_is_verified(s, r):
-            newest[r.helm_release] = r.revision
-    return newest
+    return {name: each.revision if each else 0 for name, each in way_back(TargetHistory.of(s)).revisions.items()}
 
 
 def rollback_targets(s: Snapshot) -> Mapping[str, Revision | None]:
     """For a rollback: by Helm release, the newest revision of the wanted release that was verified here."""
     if s.promotion.spec.action is not Action.ROLLBACK or s.release is None:
         return {}
-    digest = short_digest(s.release.status.digest or "")
-    matching = [r for r in s.revisions if r.release_digest == digest and revision_is_verified(s, r)]
-    names = {r.helm_release for r in s.revisions}
-    return {name: newest_revision(tuple(matching), name) for name in names}
+    return way_back(TargetHistory.of(s), s.release).revisions
 
 
 def revision_is_verified(s: Snapshot, revision: Revision) -> bool:
     """Whether a revision was verified here, according to its promotion or, if that was deleted, its release."""
-    if revision.status not in _KEPT:
-        return False
-    peer = TargetPromotions.of(s.other_promotions).by_uid.get(revision.promotion_uid)
-    if peer is not None:
-        return peer.status.verified_at is not None
-    return ApplicationReleases.of(s.releases_by_name).verified(
-        s.effective.name if s.effective else "",
-        promotion_uid=revision.promotion_uid,
-        release_digest=revision.release_digest,
-    )
+    return TargetHistory.of(s).is_verified(revision)
 
 
 def releases_applied_since(s: Snapshot, digest: str) -> tuple[Release | None, ...]:
-    """The releases applied here, even partly, since the newest revision of ``digest``; None for each deleted Release.
-
-    Revisions that Lockflight did not make are ignored.
-    """
-    releases = ApplicationReleases.of(s.releases_by_name).by_digest
-    releases_since: dict[str, Release | None] = {}
-    for name in {r.helm_release for r in s.revisions}:
-        history = [r for r in s.revisions if r.helm_release == name]
-        last_revision = max(
-            (r.revision for r in history if r.release_digest == short_digest(digest) and r.status in _KEPT), default=0
-        )
-        for revision in history:
-            if revision.revision > last_revision and revision.release_digest not in ("", short_digest(digest)):
-                releases_since[revision.release_digest] = releases.get(revision.release_digest)
-    return tuple(releases_since[release_digest] for release_digest in sorted(releases_since))
+    """The releases in Helm's history since the last verified revision of ``digest``; None for each deleted Release."""
+    history, wanted = TargetHistory.of(s), short_digest(digest)
+    verified = (each for each in s.revisions if each.release_digest == wanted and history.is_verified(each))
+    return tuple(history.applied_after(sorted(verified, key=lambda each: each.revision), {wanted}))
 
 
 def helm_lock_message(revision: Revision, namespace: str) -> str:

@@ -10,6 +10,8 @@ from typing import Final
 from lockflight.api.environment import HelmRevision, TargetStatus
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import Passage, Release
+from lockflight.api.running import RunningComponent
+from lockflight.policy.environments.running import is_mixed
 from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, short_digest, version_label
 
@@ -107,6 +109,8 @@ def _without_labels(revision: Revision) -> Revision:
 
 
 _REVERTED_PHASES: Final = (Phase.ROLLED_BACK, Phase.ABORTED)
+MIXED: Final = "Mixed"
+"""The state of a target whose components are not those of one release."""
 
 
 def target_statuses(
@@ -119,16 +123,17 @@ def target_statuses(
     promotions = _tracked(promotions)
     undone = {p.metadata.uid for p in promotions if p.spec.action is not Action.REMOVE and _was_rolled_back(p)}
     result = {row.application: row for row in rows if row.promotion_uid not in undone}
-    for promotion in sorted(promotions, key=execution_order):
+    by_uid = {p.metadata.uid: p for p in promotions}
+    for promotion in sorted(promotions, key=_order_of_changes):
         if promotion.spec.action is Action.REMOVE:
             _apply_removal(result, promotion)
             continue
         row = None if promotion.metadata.uid in undone else _target_status(promotion, releases)
-        if row is None:
-            continue
-        previous = result.get(row.application)
-        if previous is None or previous.deployed_at <= row.deployed_at:
+        if row is not None and _replaces(row, result.get(row.application)):
             result[row.application] = row
+        application = promoted_application(promotion)
+        if promotion.status.left and (row := _after_failure(result.get(application), promotion, by_uid, releases)):
+            result[application] = row
     before = {row.application: row for row in rows}
     by_application: defaultdict[str, list[Promotion]] = defaultdict(list)
     for promotion in promotions:
@@ -138,19 +143,82 @@ def target_statuses(
     )
 
 
+def _order_of_changes(promotion: Promotion) -> tuple[datetime, int, str]:
+    """Like ``execution_order``, but within one second, Helm's revisions decide."""
+    numbers = (number for component in promotion.status.components for number in component.numbers)
+    return _started_at(promotion), max(numbers, default=0), promotion.metadata.name
+
+
+def _replaces(deployed: TargetStatus, previous: TargetStatus | None) -> bool:
+    """Whether a deployment is the later news. It does not know that a later promotion left it mixed."""
+    if previous is None:
+        return True
+    was_mixed_since = previous.components is not None and previous.promotion_uid == deployed.promotion_uid
+    return previous.deployed_at <= deployed.deployed_at and not was_mixed_since
+
+
+def _after_failure(
+    current: TargetStatus | None, failed: Promotion, by_uid: Mapping[str, Promotion], releases: Mapping[str, Release]
+) -> TargetStatus | None:
+    """The target with what a promotion found running when it had failed, and had backed out if it could."""
+    left, finished_at = failed.status.left, failed.status.finished_at
+    if not left or finished_at is None or (current is not None and current.deployed_at > finished_at):
+        return current
+    first = left[0]
+    deployer = by_uid.get(first.promotion_uid)
+    is_incomplete = deployer is not None and deployer.status.deployed_at is None
+    runs_as_shown = current is not None and (current.version, short_digest(current.digest)) == (
+        first.version,
+        first.release_digest,
+    )
+    if is_mixed(left) or (is_incomplete and not runs_as_shown):
+        return current.with_fields(state=MIXED, components=left) if current is not None else None
+    if current is not None and runs_as_shown and current.components is None:
+        has_returned = failed.status.execution is not None and failed.status.execution.remediation == "Rollback"
+        if current.verified_at is not None or not has_returned:
+            return current
+    returned = (_target_status(deployer, releases) if deployer else None) or _without_promotion(first, failed)
+    if returned is None:
+        return current if runs_as_shown or current is None else current.with_fields(state=MIXED, components=left)
+    # With that time, it stays so when the failed promotion is deleted before those that it has undone.
+    return returned.with_fields(deployed_at=finished_at)
+
+
+def _without_promotion(running: RunningComponent, failed: Promotion) -> TargetStatus | None:
+    """The target after a back-out to a deployment whose promotion was deleted. Its plan digest is cut short."""
+    status = failed.status
+    if not (running.release and running.digest and running.verified and status.plan and status.finished_at):
+        return None
+    return TargetStatus(
+        application=promoted_application(failed),
+        namespace=status.plan.namespace,
+        release=running.release,
+        version=running.version,
+        digest=running.digest,
+        plan_digest=f"sha256:{running.plan:0<64}",
+        promotion_uid=running.promotion_uid,
+        promotion=failed.metadata.name,
+        state=Phase.SUCCEEDED.value,
+        deployed_at=status.finished_at,
+        verified_at=running.verified_at,
+    )
+
+
 def revisions_from_status(row: TargetStatus) -> tuple[Revision, ...]:
     """The revisions that Helm's storage should contain if no one else changed the target."""
+    mixed = {each.helm_release: each for each in row.components or ()}
     return tuple(
         Revision(
             helm_release=each.helm_release,
             revision=each.revision,
             status=HelmStatus.DEPLOYED,
-            release_digest=short_digest(row.digest),
-            plan=short_digest(row.plan_digest),
-            promotion_uid=row.promotion_uid,
-            version=version_label(row.version),
+            release_digest=running.release_digest if running else short_digest(row.digest),
+            plan=running.plan if running else short_digest(row.plan_digest),
+            promotion_uid=running.promotion_uid if running else row.promotion_uid,
+            version=version_label(running.version if running else row.version),
         )
         for each in row.revisions
+        for running in [mixed.get(each.helm_release)]
     )
 
 
@@ -193,7 +261,7 @@ def _apply_removal(rows: dict[str, TargetStatus], promotion: Promotion) -> None:
         if promotion.status.phase is Phase.SUCCEEDED:
             del rows[application]
         elif any(component.state != "Pending" for component in promotion.status.components):
-            rows[application] = row.with_fields(verified_at=None, state="PartlyRemoved")
+            rows[application] = row.with_fields(verified_at=None, state="PartlyRemoved", components=None)
 
 
 def _removes(row: TargetStatus, promotion: Promotion) -> bool:
@@ -209,11 +277,9 @@ def _removes(row: TargetStatus, promotion: Promotion) -> bool:
 
 
 def _was_rolled_back(promotion: Promotion) -> bool:
-    """Whether the deployment was rolled back. One aborted while it waited for results or sign-offs stays deployed."""
-    status = promotion.status
-    stays_deployed = (
-        status.phase is Phase.ABORTED and status.execution is not None and status.execution.remediation is None
-    )
+    """Whether the deployment was rolled back. After an abort it stays, unless the promotion has backed out."""
+    status, execution = promotion.status, promotion.status.execution
+    stays_deployed = status.phase is Phase.ABORTED and execution is not None and execution.remediation in (None, "Hold")
     return status.phase in _REVERTED_PHASES and status.verified_at is None and not stays_deployed
 
 

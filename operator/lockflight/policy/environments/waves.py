@@ -58,7 +58,7 @@ def promotion_in(environment: Environment, promotion: Promotion) -> Promotion:
         phase = Phase.ROLLED_BACK if rolled_back else status.phase
         return promotion.with_fields(status=status.with_fields(phase=phase, execution=execution))
     if wave is None or wave.state != "Deployed":
-        untouched = {"components": (), "deployed_at": None, "verified_at": None}
+        untouched = {"components": (), "deployed_at": None, "verified_at": None, "left": None}
         return promotion.with_fields(status=status.with_fields(**untouched))
     deployed = status.with_fields(
         phase=Phase.SUCCEEDED,
@@ -69,6 +69,7 @@ def promotion_in(environment: Environment, promotion: Promotion) -> Promotion:
         deployed_at=wave.deployed_at,
         verified_at=wave.verified_at,
         finished_at=wave.verified_at,
+        left=None,
     )
     return promotion.with_fields(status=deployed)
 

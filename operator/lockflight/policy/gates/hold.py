@@ -4,10 +4,11 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import hold_in_force
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
-from lockflight.policy.upstream import find_passage
 
 
 @needs_release_and_environment
@@ -19,9 +20,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if inputs.effective.spec.tier is Tier.LOCAL:
         return not_applicable("in tier Local, only a hold on the environment counts")
     name, hold = inputs.release.metadata.name, inputs.release.spec.hold
-    proof = find_passage(inputs.snapshot, inputs.effective.name)
-    already_verified = proof is not None and proof.verified_at is not None
-    if hold is not None and not already_verified:
+    if hold is not None and not _is_way_out(inputs):
         return waiting(
             reasons.RELEASE_HELD,
             f"release {name} is on hold ({hold.reason}): lockflight -n {inputs.snapshot.stack} unhold {name}",
@@ -33,7 +32,18 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
                 f"change {change.metadata.name} is on hold ({change.spec.hold.reason}): lockflight -n "
                 f"{change.metadata.namespace} change unhold {change.metadata.name}",
             )
+    if hold is not None:
+        action = "removal" if inputs.removal else "rollback"
+        return passed(f"release {name} is on hold ({hold.reason}), which does not stop this {action}")
     return passed("nothing is on hold")
+
+
+def _is_way_out(inputs: GateInput) -> bool:
+    """Return whether the promotion removes the release, or returns to it from the deployment that replaced it."""
+    if not inputs.rollback:
+        return inputs.removal
+    way = way_back(TargetHistory.of(inputs.snapshot), inputs.release)
+    return way.is_direct and way.higher_than is None
 
 
 def _environment_hold(inputs: GateInput) -> Verdict | None:

@@ -4,9 +4,9 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import Strategy
-from lockflight.api.release import Release
 from lockflight.policy.changes.back_out import back_out
-from lockflight.policy.environments.revisions import releases_applied_since, rollback_revisions
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
@@ -33,7 +33,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(reasons.NO_ROLLBACK_PLAN, f"{field} is missing: describe how to roll back")
     if not isinstance(inputs.snapshot.plan, Plan):
         return waiting(reasons.PLAN_MISSING, "it is not known yet what would be applied: see gate Binding")
-    first = not any(rollback_revisions(inputs.snapshot).values())
+    way = way_back(TargetHistory.of(inputs.snapshot), undoing={inputs.snapshot.promotion.metadata.uid})
+    first = not any(way.revisions.values())
     irreversible = inputs.snapshot.plan.irreversible
     match plan.strategy:
         case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if irreversible:
@@ -52,6 +53,12 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
                 reasons.NO_ROLLBACK_TARGET,
                 f"{field} has strategy HelmRollback, but Helm's history has no revision that was verified here: use "
                 "RollForward, Restore, or Manual",
+            )
+        case Strategy.HELM_ROLLBACK if way.obstacle is not None:
+            return waiting(
+                reasons.IRREVERSIBLE if way.irreversible else reasons.NO_ROLLBACK_TARGET,
+                f"{field} has strategy HelmRollback, which would return to what was last verified here, but "
+                f"{way.obstacle}: use RollForward, Restore, or Manual",
             )
         case Strategy.UNINSTALL if not first:
             return waiting(
@@ -72,47 +79,14 @@ def _why_irreversible(inputs: GateInput) -> str:
 
 
 def _blocked_rollback(inputs: GateInput) -> Verdict | None:
-    """Return a verdict if a release that was applied since then cannot be rolled back, or may be irreversible."""
-    digest = inputs.release.status.digest or ""
-    for release in releases_applied_since(inputs.snapshot, digest):
-        if release is None:
-            return waiting(
-                reasons.CANNOT_EVALUATE,
-                "a release that was applied here since then has been deleted, so it is not known whether it can be "
-                "rolled back: create it again as it was, or deploy a new version instead",
-            )
-        if release.spec.irreversible():
-            return denied(
-                reasons.IRREVERSIBLE,
-                f"{release.metadata.name} was applied here since then and cannot be rolled back (reversible: false): "
-                "deploy a new version instead",
-            )
-    irreversible = _irreversible_before_history(inputs)
-    if irreversible is not None:
-        return denied(
-            reasons.IRREVERSIBLE,
-            f"{irreversible} was applied here since then and cannot be rolled back (reversible: false): deploy a new "
-            "version instead",
-        )
+    """Return a verdict if the target may not return to the release."""
+    way, name = way_back(TargetHistory.of(inputs.snapshot), inputs.release), inputs.release.metadata.name
+    if way.irreversible is not None:
+        return denied(reasons.IRREVERSIBLE, f"{way.obstacle}: deploy a new version instead")
+    if way.has_gap:
+        advice = "create it again as it was, or deploy a new version instead"
+        return waiting(reasons.CANNOT_EVALUATE, f"{way.obstacle}: {advice}")
+    if way.higher_than is not None:
+        command = f"lockflight -n {inputs.snapshot.stack} promote {name} --env {inputs.effective.name}"
+        return denied(reasons.NOT_A_ROLLBACK, f"{name}: {way.obstacle}; to deploy it again, run {command}")
     return None
-
-
-def _irreversible_before_history(inputs: GateInput) -> str | None:
-    """Return an irreversible release that was applied here later but is no longer in Helm's history."""
-    environment, target = inputs.effective.name, inputs.release
-    uid = inputs.environment.metadata.uid
-
-    def deployed_at(release: Release) -> datetime | None:
-        rows = [r for r in release.status.environments if (r.name, r.environment_uid) == (environment, uid)]
-        return max((row.deployed_at for row in rows), default=None)
-
-    deployed_since = deployed_at(target)
-    later_releases = [
-        release.metadata.name
-        for release in inputs.snapshot.releases_by_name.values()
-        if release.spec.irreversible()
-        and deployed_since is not None
-        and (release_deployed_at := deployed_at(release)) is not None
-        and release_deployed_at > deployed_since
-    ]
-    return min(later_releases, default=None)

@@ -30,8 +30,9 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
     if not isinstance(inputs.snapshot.plan, Plan):
         return waiting(reasons.PLAN_MISSING, "it is not known yet what would be applied: see gate Binding")
+    risk = target_risk(inputs)
     target = PatternTarget(
-        inputs.effective.name, inputs.release.spec.application, target_difference(inputs), target_risk(inputs).level
+        inputs.effective.name, inputs.release.spec.application, target_difference(inputs), risk.level, risk.unhealthy
     )
     approvals = pattern_approvals(standard, control.standard.catalog, inputs.snapshot.stack, inputs.effective)
     return check_pattern(

@@ -1,6 +1,7 @@
 """Decides what follows from a failed watch period: a rollback by another promotion, or a decision by people."""
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api.analysis import WatchStatus
@@ -12,7 +13,9 @@ from lockflight.api.release import Passage, Release
 from lockflight.policy.analysis.subjects import previous_release
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import execution_order
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.policy.upstream import updated_passages
@@ -31,7 +34,7 @@ def with_remediation(watch: WatchStatus, s: Snapshot, later: Sequence[Promotion]
         )
     environment, application = s.promotion.spec.environment_ref.name, s.promotion.status.application
     command = f" (to go back: lockflight -n {s.stack} rollback {application} --env {environment})"
-    can_go_back = target not in (None, s.promotion.spec.release_ref.name)
+    can_go_back = target not in (None, s.promotion.spec.release_ref.name) and _obstacle_on_the_way(s, target) is None
     outcome = f"left as it is, because {obstacle}: a person has to decide{command if can_go_back else ''}"
     return watch.with_fields(remediation="Hold", rollback_to=target, message=f"{watch.message}; {outcome}"[:2048])
 
@@ -49,7 +52,15 @@ def _obstacle_in_release(s: Snapshot, target: str | None) -> str | None:
         return f"release {target}, which ran before, failed its own watch period"
     if s.release.spec.irreversible() or s.promotion.status.steps:
         return "it has irreversible components or external steps"
-    return None
+    obstacle = _obstacle_on_the_way(s, target)
+    return f"release {target} ran before, but {obstacle}" if obstacle else None
+
+
+def _obstacle_on_the_way(s: Snapshot, target: str | None) -> str | None:
+    """What would close gate RollbackPlan for the rollback."""
+    release = s.releases_by_name.get(target or "")
+    history = TargetHistory.of(replace(s, other_promotions=(*s.other_promotions, s.promotion)))
+    return way_back(history, release).obstacle if release is not None else None
 
 
 def _was_unhealthy(s: Snapshot, release: Release) -> bool:

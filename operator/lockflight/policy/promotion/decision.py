@@ -13,6 +13,7 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals import decisions
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.environments.queue import superseded_by
+from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.forecast.forecast import promotion_forecast
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import Plan
@@ -21,13 +22,17 @@ from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
 
 
 def remediation(
-    change: ChangeRequest | None, effective: EffectiveEnvironment, plan: Plan, components: Sequence[ComponentStatus]
+    change: ChangeRequest | None,
+    effective: EffectiveEnvironment,
+    plan: Plan,
+    components: Sequence[ComponentStatus],
+    way: WayBack | None = None,
 ) -> Literal["Rollback", "Uninstall", "Hold"]:
     """Return what to do after a failure: the change's rollback plan, or else the environment's ``onFailure``.
 
-    Irreversible components are never rolled back.
+    Irreversible components are never rolled back, and nothing returns across them.
     """
-    if plan.irreversible:
+    if plan.irreversible or (way is not None and way.obstacle is not None):
         return "Hold"
     first = not any(row.previous_revision for row in components)
     helm_remediation: Literal["Rollback", "Uninstall"] = "Uninstall" if first else "Rollback"

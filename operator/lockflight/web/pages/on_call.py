@@ -54,9 +54,10 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
         running = rollbacks.runs_there(app, target, application)
         release, others = _way_back(visit, app, target, running)
         request = rollbacks.RollbackRequest(PromotionAction.ROLLBACK, release, target)
-        # Only the way back to the release before is part of what was approved.
+        rollbacks.refuse_closed_way(app, target, running, release)
         before = None if visit.request.query.get("to") else release
         change = rollbacks.covering_change(app, target, running, release, before)
+        is_direct = before is not None or change is not None
         if change is None and requires_change(target):
             change = rollbacks.open_change(request, objects.store.list(ChangeRequest, stack))
         fields = _CHANGE_FIELDS if change is None and requires_change(target) else ()
@@ -84,7 +85,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
             button=f"Roll back to {release.spec.version}",
             fields=fields,
             happens=happens,
-            missing=actions.still_missing(visit, app, objects, release, promotion, ran_before=before is not None),
+            missing=actions.still_missing(visit, app, objects, release, promotion, ran_before=is_direct),
             others=actions.other_releases(visit, others, "to"),
             basis=[change, actions.basis_of(app, release, target)],
             is_dangerous=True,

@@ -20,6 +20,7 @@ from lockflight.policy.changes.risk import (
     Facts,
     Risk,
     compute_risk,
+    failed_watch_in,
     failure_history,
     rollback_rehearsals,
     running_digest,
@@ -99,7 +100,7 @@ class Assessment:
     def targets(self) -> tuple[PatternTarget, ...]:
         """The form in which a StandardChange is matched with it, for each cluster."""
         each = tuple(self.by_cluster.values()) or (self,)
-        return tuple(PatternTarget(a.environment, a.application, a.delta, a.risk.level) for a in each)
+        return tuple(PatternTarget(a.environment, a.application, a.delta, a.risk.level, a.risk.unhealthy) for a in each)
 
 
 async def assess(
@@ -220,6 +221,7 @@ async def _assess_target(
         irreversible=planned.plan.irreversible,
         failed=failed,
         ended=ended,
+        unhealthy=failed_watch_in(environment.metadata.name, release, ignored_promotions),
         rehearsed=rollback_rehearsals(release, possible_rehearsals(deps, release), tiers, tier),
     )
     return Assessment(

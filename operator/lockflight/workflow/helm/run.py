@@ -17,9 +17,11 @@ from lockflight.api.promotion import ComponentStatus, Phase, Promotion, Promotio
 from lockflight.api.release import Release
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.environments.outage import outage_of
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.targets import application_revisions
 from lockflight.policy.live.facts import PodProblem, describe_problems, has_no_pods, pod_problems, rejected_pods
 from lockflight.policy.records import applied_entry
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, UnreachableError
@@ -69,6 +71,18 @@ class Run:
     release: Release | None
     effective: EffectiveEnvironment | None
     change: ChangeRequest | None
+    snapshot: Snapshot | None = None
+    """What was read when this process began or resumed the execution."""
+
+    @property
+    def target_history(self) -> TargetHistory:
+        """The history of the target, with the revisions that were read last. Only those of this application."""
+        stack, planned = self.promotion.metadata.namespace, {each.helm_release for each in self.status.components}
+        if self.release is None:
+            revisions = tuple(each for each in self.revisions if each.helm_release in planned)
+        else:
+            revisions = application_revisions(self.revisions, self.release, self.deps.store.applications(stack))
+        return TargetHistory.of(replace(self.snapshot or Snapshot(stack, self.promotion), revisions=revisions))
 
     async def save(self, status: PromotionStatus) -> None:
         """Write the promotion's status. Concurrent changes by people are no obstacle.

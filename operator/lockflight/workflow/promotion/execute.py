@@ -148,6 +148,7 @@ def _new_run(deps: Deps, gathered: Gathered, promotion: Promotion, running: Runn
             release=s.release,
             effective=s.effective,
             change=s.change,
+            snapshot=s,
         )
     return PlannedRun(
         deps=deps,
@@ -160,6 +161,7 @@ def _new_run(deps: Deps, gathered: Gathered, promotion: Promotion, running: Runn
         release=s.release,
         effective=s.effective,
         change=s.change,
+        snapshot=s,
         planned=planned,
         revisions=s.revisions,
         drifted=not isinstance(s.drift, Drift) or bool(s.drift.digest or s.drift.unfinished),

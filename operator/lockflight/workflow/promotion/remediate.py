@@ -1,13 +1,17 @@
 """Back out a failed or aborted promotion."""
 
+from dataclasses import replace
 from functools import partial
 from typing import Final, Literal
 
 from lockflight.api import reasons
 from lockflight.api.common import STACK_LABEL, find
 from lockflight.api.promotion import Action, ComponentStatus, Phase
+from lockflight.api.running import RunningComponent
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision, next_revision
+from lockflight.policy.environments.running import describe_components, is_mixed
 from lockflight.policy.environments.waves import clusters_with_release, describe_waves, end_waves
+from lockflight.policy.environments.way_back import WayBack, way_back
 from lockflight.policy.promotion.canaries.progress import Goal
 from lockflight.policy.promotion.decision import remediation
 from lockflight.policy.records import rollback_entry
@@ -52,7 +56,12 @@ async def remediate(run: Run, failure: Failure | None) -> None:
     execution = run.status.execution
     remediation = execution.remediation if execution else None
     if remediation is None:
-        remediation = _choose_remediation(run) if is_bound else "Hold"
+        way = way_back(run.target_history, undoing={run.promotion.metadata.uid})
+        remediation = _choose_remediation(run, way) if is_bound else "Hold"
+        is_about_others = run.release is not None and way.irreversible != run.release.metadata.name
+        if remediation == "Hold" and way.obstacle and is_about_others and run.promotion.spec.action is Action.DEPLOY:
+            no_way = f"there is no way back to what was last verified: {way.obstacle}"
+            failure = replace(failure, message=f"{failure.message}; {no_way}")
         await _write_intent(run, failure, remediation)
     if not is_bound and remediation in _HELM_REMEDIATIONS:
         # Another process had begun to back out, and it is unknown how far it got.
@@ -76,7 +85,19 @@ async def remediate(run: Run, failure: Failure | None) -> None:
         namespace = await run.deps.target.namespace(run.namespace)
         deleted = namespace is None or namespace.terminating
         problems = [_namespace_deleted_message(run)] if deleted else problems
+    if is_bound and not deleted and remediation != "None":
+        left = await _read_what_is_left(run)
+        run.status = run.status.with_fields(left=left or None)
+        problems += [f"different releases run now: {describe_components(left)}"] if is_mixed(left) else []
     await _finish_remediation(run, failure, remediation, problems, deleted=deleted)
+
+
+async def _read_what_is_left(run: Run) -> tuple[RunningComponent, ...]:
+    """What runs now, without verified components that the release no longer has."""
+    run.revisions = await run.history()
+    planned = {each.helm_release for each in run.status.components}
+    running = run.target_history.running(unverified={run.promotion.metadata.uid})
+    return tuple(each for each in running if each.helm_release in planned or not each.verified)
 
 
 def _namespace_deleted_message(run: Run) -> str:
@@ -94,7 +115,7 @@ def _recorded_failure(run: Run) -> Failure:
     return Failure(succeeded.message, aborted=succeeded.reason == reasons.ABORTING)
 
 
-def _choose_remediation(run: Run) -> Remediation:
+def _choose_remediation(run: Run, way: WayBack) -> Remediation:
     if len(clusters_with_release(run.status.waves)) == len(run.status.waves) > 1:
         # A verification by others failed. It is about all clusters, so a person decides about all of them.
         return "Hold"
@@ -109,13 +130,13 @@ def _choose_remediation(run: Run) -> Remediation:
         return "Hold"
     rows = run.status.components
     if isinstance(run, PlannedRun):
-        return remediation(run.change, run.effective, run.planned.plan, rows)
+        return remediation(run.change, run.effective, run.planned.plan, rows, way)
     if run.release is None or run.effective is None:
         # Without them, it is unknown whether the release is reversible.
         return "Hold"
     if run.release.spec.irreversible():
         return "Hold"
-    return remediation(run.change, run.effective, Plan(run.namespace, (), ""), rows)
+    return remediation(run.change, run.effective, Plan(run.namespace, (), ""), rows, way)
 
 
 def _made_by_this_promotion(run: Run, revision: Revision) -> bool:
@@ -182,7 +203,7 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
     """Back out one component. Returns the problem, or None."""
     revisions = [r for r in run.revisions if r.helm_release == row.helm_release]
     has_applied = any(_made_by_this_promotion(run, r) for r in revisions)
-    if not has_applied and not row.replaced:
+    if not has_applied and not row.replaced and not _is_left_from_earlier_failure(row, revisions, last_revision):
         # The promotion did not get to this component.
         return None
     if not last_revision.promotion_uid:
@@ -214,6 +235,15 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
     is_done = succeeded(result)
     run.note(row.name, "RolledBack" if is_done else "Failed", revision=result.revision, message=result.message)
     return None if is_done else f"{description} failed: {result.message}"
+
+
+def _is_left_from_earlier_failure(row: ComponentStatus, revisions: list[Revision], last_revision: Revision) -> bool:
+    """Whether an earlier promotion left this component unverified. It goes back too, so that the bundle is whole."""
+    verified = next((each for each in revisions if each.revision == row.previous_revision), None)
+    if verified is None or not last_revision.promotion_uid:
+        return False
+    # A rollback copies the labels of the revision that it returns to.
+    return last_revision.status is not HelmStatus.DEPLOYED or last_revision.promotion_uid != verified.promotion_uid
 
 
 async def _roll_back(run: Run, status: ComponentStatus) -> HelmResult:

@@ -1,0 +1,179 @@
+"""The account of one target: which revision of each component runs, what ran before, and what was verified."""
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from lockflight.api.environment import TargetStatus
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Passage, Release
+from lockflight.api.running import MAX_RUNNING, RunningComponent
+from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
+from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
+
+_KEPT = (HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED)
+
+
+@dataclass(frozen=True, slots=True)
+class TargetHistory:
+    """All that is known about one application in one environment, or in one of its clusters.
+
+    Each source has gaps: Helm keeps few revisions, promotions are pruned, and a release only has proofs of complete
+    deployments. So every question is put to all of them.
+    """
+
+    environment: str
+    environment_uid: str
+    promotions: TargetPromotions
+    releases: ApplicationReleases
+    revisions: tuple[Revision, ...] = ()
+    """Empty if nothing is installed, or for somebody who does not read Helm's storage."""
+    shown: TargetStatus | None = None
+    """What the Environment shows. It counts where there are no revisions."""
+
+    @classmethod
+    def of(cls, s: Snapshot) -> "TargetHistory":
+        """The history of the target of a promotion, without that promotion."""
+        return cls(
+            s.effective.name if s.effective else "",
+            s.environment.metadata.uid if s.environment else "",
+            TargetPromotions.of(s.other_promotions),
+            ApplicationReleases.of(s.releases_by_name),
+            s.revisions,
+        )
+
+    def is_verified(self, revision: Revision) -> bool:
+        """Whether a revision was verified here, according to its promotion or, if that was deleted, its release."""
+        if revision.status not in _KEPT:
+            return False
+        promotion = self.promotions.by_uid.get(revision.promotion_uid)
+        if promotion is not None:
+            return promotion.status.verified_at is not None
+        return self.releases.verified(
+            self.environment, promotion_uid=revision.promotion_uid, release_digest=revision.release_digest
+        )
+
+    def newest(self) -> tuple[Revision, ...]:
+        """The newest revision of each Helm release, even if it has failed."""
+        return _newest_of_each(self.revisions)
+
+    def running(self, unverified: Collection[str] = ()) -> tuple[RunningComponent, ...]:
+        """What Lockflight has deployed of each component. ``unverified``: UIDs of promotions that have just failed."""
+        deployed = _newest_of_each(each for each in self.revisions if each.status is HelmStatus.DEPLOYED)
+        own = (each for each in deployed if each.promotion_uid)
+        return tuple(self._component(each, has_failed=each.promotion_uid in unverified) for each in own)[:MAX_RUNNING]
+
+    def _component(self, revision: Revision, *, has_failed: bool) -> RunningComponent:
+        release = next(iter(self.releases.by_labels.get((revision.version, revision.release_digest), ())), None)
+        is_verified = not has_failed and self.is_verified(revision)
+        passage = next(self.passages(release), None) if release is not None and is_verified else None
+        return RunningComponent(
+            helm_release=revision.helm_release,
+            revision=revision.revision,
+            release=release.metadata.name if release else None,
+            version=revision.version.replace("_", "+"),
+            digest=release.status.digest if release else None,
+            release_digest=revision.release_digest,
+            plan=revision.plan,
+            promotion_uid=revision.promotion_uid,
+            verified=is_verified,
+            verified_at=passage.verified_at if passage else None,
+        )
+
+    def last_versions(self) -> frozenset[str]:
+        """The versions that run, even partly. After a removal, the one that ran last."""
+        labeled = _newest_of_each(each for each in self.revisions if each.version)
+        if labeled:
+            deployed = (each for each in self.revisions if each.version and each.status is HelmStatus.DEPLOYED)
+            return frozenset(each.version.replace("_", "+") for each in (*labeled, *deployed))
+        last = self.last_change()
+        release = self.releases.get(last.spec.release_ref.name) if last is not None else None
+        return frozenset(filter(None, (self.shown and self.shown.version, release and release.spec.version)))
+
+    def last_change(self) -> Promotion | None:
+        """The promotion that changed the target last, and was not backed out; None if that one was deleted."""
+        last = max(filter(has_left_changes, self.promotions), key=_start_order, default=None)
+        if last is None or self.shown is None or last.metadata.uid == self.shown.promotion_uid:
+            return last
+        return last if _start_order(last)[0] >= self.shown.deployed_at else None
+
+    def verified_releases(self) -> list[Release]:
+        """The releases that were verified here, the one that arrived last first."""
+        arrivals = [
+            (passage.deployed_at, release)
+            for release in self.releases.values()
+            for passage in self.passages(release)
+            if passage.verified_at is not None and passage.digest == release.status.digest
+        ]
+        return [release for _, release in sorted(arrivals, key=lambda arrival: arrival[0], reverse=True)]
+
+    def passages(self, release: Release) -> Iterator[Passage]:
+        """The proofs of a release for this environment, not for a deleted one of the same name."""
+        here = (self.environment, self.environment_uid)
+        return (each for each in release.status.environments if (each.name, each.environment_uid) == here)
+
+    def last_arrival(self, digest: str) -> datetime | None:
+        """When the release with this short digest was last deployed here, to be verified."""
+        release = self.releases.by_digest.get(digest)
+        times = [each.deployed_at for each in self.passages(release)] if release is not None else []
+        times += [
+            status.deployed_at
+            for status in (each.status for each in self.promotions)
+            if status.verified_at and status.deployed_at and short_digest(status.release_digest or "") == digest
+        ]
+        return max(times, default=None)
+
+    def applied_since(self, since: datetime) -> Iterator[Release | None]:
+        """The releases that were applied after that time, even partly; None for each that was deleted."""
+        for release in self.releases.values():
+            if any(each.deployed_at > since for each in self.passages(release)):
+                yield release
+        for promotion in self.promotions:
+            # One that failed leaves no proof, and no revision if it got no further than an external step.
+            is_unverified = promotion.spec.action is Action.DEPLOY and promotion.status.verified_at is None
+            if is_unverified and has_left_changes(promotion) and _start_order(promotion)[0] > since:
+                yield self.releases.get(promotion.spec.release_ref.name)
+
+    def applied_after(self, revisions: Iterable[Revision], digests: Collection[str]) -> Iterator[Release | None]:
+        """The releases in Helm's history after ``revisions``, except ``digests``; None for each that was deleted.
+
+        Revisions that Lockflight did not make are ignored.
+        """
+        numbers = {each.helm_release: each.revision for each in revisions}
+        later = {each.release_digest for each in self.revisions if each.revision > numbers.get(each.helm_release, 0)}
+        return (self.releases.by_digest.get(digest) for digest in sorted(later - {"", *digests}))
+
+
+def has_left_changes(promotion: Promotion) -> bool:
+    """Whether a promotion has begun to change its target, and has not taken that back."""
+    status = promotion.status
+    if status.execution is None or status.phase is Phase.ROLLED_BACK:
+        return False
+    if any(wave.state == "Deployed" for wave in status.waves) or promotion.spec.action is Action.REMOVE:
+        return True
+    if status.execution.remediation in ("Rollback", "Uninstall"):
+        # A back-out can fail.
+        return any(component.state in ("Deployed", "Failed", "Aborted") for component in status.components)
+    return status.execution.remediation != "None"
+
+
+def is_mixed(components: Iterable[RunningComponent]) -> bool:
+    """Whether the components belong to different releases."""
+    return len({(each.version, each.release_digest) for each in components}) > 1
+
+
+def describe_components(components: Sequence[RunningComponent]) -> str:
+    """The version of each component."""
+    return ", ".join(f"{each.helm_release} {each.version}" for each in components)
+
+
+def _newest_of_each(revisions: Iterable[Revision]) -> tuple[Revision, ...]:
+    in_order = sorted(revisions, key=lambda each: (each.helm_release, each.revision))
+    return tuple({each.helm_release: each for each in in_order}.values())
+
+
+def _start_order(promotion: Promotion) -> tuple[datetime, int]:
+    """Sort key of promotions that have started. Within one second, Helm's revisions decide."""
+    status = promotion.status
+    assert status.execution is not None  # noqa: S101  checked by has_left_changes
+    return status.execution.started_at, max((n for each in status.components for n in each.numbers), default=0)

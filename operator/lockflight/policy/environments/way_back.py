@@ -1,0 +1,138 @@
+"""Where a target may return to.
+
+The gates RollbackPlan and Hold, the cover of a change for its rollback, the back-out after a failure, the rollback
+after a failed watch period, and the commands all ask ``way_back``.
+"""
+
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass
+
+from lockflight.api.promotion import Action
+from lockflight.api.release import Release, ReleaseType
+from lockflight.policy.analysis.subjects import previous_release
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.terms.plan import Revision, short_digest
+from lockflight.policy.terms.versions import version_order
+
+
+@dataclass(frozen=True, slots=True)
+class WayBack:
+    """The way to a verified state of a target, and what stands in it."""
+
+    revisions: Mapping[str, Revision | None]
+    """By Helm release, the revision to return to; None if Helm's history has none."""
+    irreversible: str | None = None
+    """A release that was applied since, even partly, and cannot be rolled back."""
+    has_gap: bool = False
+    """Whether a release that was applied since was deleted, so that it may have been irreversible."""
+    is_direct: bool = False
+    """Whether the wanted release is the one that ran before what is undone."""
+    higher_than: str | None = None
+    """The version that runs, if the wanted one is higher: that is no way back."""
+
+    @property
+    def obstacle(self) -> str | None:
+        """Why the target may not return there; None if it may."""
+        if self.irreversible is not None:
+            return f"{self.irreversible} was applied here since then and cannot be rolled back (reversible: false)"
+        if self.has_gap:
+            return (
+                "a release that was applied here since then has been deleted, so it is not known whether it can be "
+                "rolled back"
+            )
+        if self.higher_than is not None:
+            return f"its version is higher than {self.higher_than}, which ran here last, so this is no way back"
+        return None
+
+
+def way_back(history: TargetHistory, to: Release | None = None, *, undoing: Collection[str] | None = None) -> WayBack:
+    """The way back to a release or, without one, to the revisions that were verified last.
+
+    ``undoing`` are the UIDs of the promotions that are taken back. By default, those that deployed what runs.
+    """
+    wanted = short_digest(to.status.digest or "") if to is not None else None
+    if wanted is None:
+        # A promotion that is being backed out would count as verified if its release was verified before.
+        candidates = (each for each in history.revisions if each.promotion_uid not in (undoing or ()))
+    else:
+        candidates = (each for each in history.revisions if each.release_digest == wanted)
+    verified = [*filter(history.is_verified, candidates)]
+    revisions = {top.helm_release: _newest(verified, top.helm_release) for top in history.newest()}
+    targets = [each for each in revisions.values() if each is not None]
+    crossed = _crossed(history, targets, {each.release_digest for each in targets} if wanted is None else {wanted})
+    is_direct = to is not None and _ran_before(history, to, undoing)
+    return WayBack(
+        revisions,
+        irreversible=min((each.metadata.name for each in crossed if each and each.spec.irreversible()), default=None),
+        has_gap=any(each is None for each in crossed),
+        is_direct=is_direct,
+        higher_than=_lower_version(history, to, is_direct=is_direct) if to is not None else None,
+    )
+
+
+def _newest(revisions: Iterable[Revision], helm_release: str) -> Revision | None:
+    own = (each for each in revisions if each.helm_release == helm_release)
+    return max(own, key=lambda each: each.revision, default=None)
+
+
+def _crossed(history: TargetHistory, targets: Collection[Revision], digests: Collection[str]) -> list[Release | None]:
+    """The other releases that were applied since ``digests`` last were; None for each that was deleted."""
+    if not digests:
+        return []
+    since = min(filter(None, map(history.last_arrival, digests)), default=None)
+    recorded = history.applied_since(since) if since is not None else ()
+    others = (each for each in recorded if each is None or short_digest(each.status.digest or "") not in digests)
+    return [*history.applied_after(targets, digests), *others]
+
+
+def _ran_before(history: TargetHistory, to: Release, undoing: Collection[str] | None) -> bool:
+    """Whether ``to`` ran before the promotions that are undone, in each Helm release that those still determine."""
+    if not history.revisions:
+        last = history.last_change()
+        if last is None or last.spec.action is not Action.DEPLOY:
+            return False
+        others = [each for each in history.promotions if each is not last]
+        return previous_release(last, others, history.releases) == to.metadata.name
+    wanted = short_digest(to.status.digest or "")
+    if undoing is None:
+        deployed = {top.promotion_uid for top in history.newest() if top.release_digest != wanted}
+        undoing = deployed - history.promotions.rollbacks - {""}
+    undone = (top for top in history.newest() if top.promotion_uid in undoing)
+    before = (_verified_before(history, top, undoing, wanted) for top in undone)
+    return {each.release_digest for each in before if each is not None} == {wanted}
+
+
+def _verified_before(history: TargetHistory, top: Revision, undoing: Collection[str], wanted: str) -> Revision | None:
+    """The last verified revision before the promotion of ``top`` came. A rollback to it has copied its labels."""
+    revisions = [each for each in history.revisions if each.helm_release == top.helm_release]
+    first = min(each.revision for each in revisions if each.promotion_uid == top.promotion_uid)
+    earlier = (
+        each
+        for each in revisions
+        if each.revision < first
+        and each.promotion_uid not in undoing
+        and history.is_verified(each)
+        and (each.release_digest == wanted or not _missed_clusters(history, each))
+    )
+    return _newest(earlier, top.helm_release)
+
+
+def _missed_clusters(history: TargetHistory, revision: Revision) -> bool:
+    """Whether its release never reached all clusters of the environment, so that no rollback can go to it."""
+    promotion = history.promotions.by_uid.get(revision.promotion_uid)
+    if promotion is None or all(wave.state in ("Deployed", "Unchanged") for wave in promotion.status.waves):
+        return False
+    return not history.releases.verified(history.environment, promotion_uid="", release_digest=revision.release_digest)
+
+
+def _lower_version(history: TargetHistory, to: Release, *, is_direct: bool) -> str | None:
+    """The version that runs, if that of ``to`` is higher. What a hotfix has replaced for its test may come back."""
+    try:
+        highest = max(history.last_versions(), key=version_order, default=None)
+    except ValueError:
+        # Gate Version reports such a label. It must not close the way back.
+        return None
+    if highest is None or version_order(to.spec.version) <= version_order(highest):
+        return None
+    hotfixes = (each for each in history.releases.values() if each.spec.type is ReleaseType.HOTFIX)
+    return None if is_direct and any(each.spec.version == highest for each in hotfixes) else highest
