@@ -250,3 +250,14 @@ async def test_a_ticket_may_be_read_again_and_replaced_but_not_become_another_on
     assert {message.split()[-1] for message in findings()} == {"number", "relayedFrom"}
     del raw["status"]["tickets"][0]
     assert findings() == []
+
+
+async def test_a_restart_does_not_end_the_alert_about_findings() -> None:
+    fake, comparer = await running()
+    fake.helm.put(TARGET, Revision("payments-app", 2, HelmStatus.DEPLOYED, created_at=fake.clock.now()))
+    await comparer.round()
+    await fake.restart()
+    trail = fake.process.deps.audit
+    assert isinstance(trail, AuditTrail)
+    await RecordComparer(fake.process.deps, trail).recall()
+    assert fake.metrics.of("audit_findings", stack="payments") == [1.0, 1.0]

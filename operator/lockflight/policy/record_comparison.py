@@ -312,6 +312,12 @@ def comparison_entry(
     return AuditEntry(AuditAction.COMPARED, subject, key=f"{now:%Y-%m-%dT%H:%M:%SZ}", facts=present_facts)
 
 
+def count_findings(comparison: AuditRecordSpec) -> int:
+    """The differences and unread namespaces in the record of a comparison, including those that it does not list."""
+    facts = comparison.facts
+    return len(facts.get("findings") or ()) + int(facts.get("moreFindings", 0)) + len(facts.get("notCompared") or ())
+
+
 def last_comparison(records: Sequence[AuditRecord]) -> SealedComparison | None:
     """The last comparison that the operator sealed in a chain."""
     return next((_sealed(r.spec) for r in reversed(records) if r.spec.action is AuditAction.COMPARED), None)

@@ -45,6 +45,10 @@ class Span:
     """When the records were last compared with Helm's storage."""
     compared_up_to: int = 0
     """Number of the last record that needs no further comparison; that of the comparison itself is one."""
+    findings: int = 0
+    """How many differences and unread namespaces the last comparison had."""
+    unread: frozenset[str] = frozenset()
+    """The namespaces that the last comparison could not read."""
 
 
 class Audit(Protocol):

@@ -41,9 +41,21 @@ class RecordComparer:
     trail: ChainStore
     _incomplete: dict[str, _Incomplete] = field(default_factory=dict)
     """By stack: its last comparison, unless every namespace could be read."""
+    _known: set[str] = field(default_factory=set)
+    """The stacks whose last result this process has."""
+
+    async def recall(self) -> None:
+        """Continue from the last recorded comparisons, so that a restart does not end an alert. Raises PortError."""
+        for stack, span in (await self.trail.spans()).items():
+            if stack not in self._known and span.compared_at is not None:
+                self._known.add(stack)
+                self.deps.metrics.gauge("audit_findings", span.findings, stack=stack)
+                if span.unread:
+                    self._incomplete[stack] = _Incomplete(span.compared_at, span.unread)
 
     async def round(self) -> None:
         """Compare all stacks that are due. If one cannot be compared, the others continue. Raises PortError."""
+        await self.recall()
         for stack, span in (await self.trail.spans()).items():
             now, incomplete = self.deps.clock.now(), self._incomplete.get(stack)
             due = is_due(span, now)
@@ -69,6 +81,7 @@ class RecordComparer:
         unread = {**before.unread, **observed.unread}
         observed = replace(observed, namespaces=observed.namespaces - unread.keys(), unread=unread)
         self.deps.metrics.gauge("audit_findings", len(confirmed) + len(unread), stack=stack)
+        self._known.add(stack)
         previous = self._incomplete.pop(stack, None)
         if unread:
             self._incomplete[stack] = _Incomplete(self.deps.clock.now(), frozenset(unread))
@@ -121,9 +134,11 @@ def is_due(span: Span, now: datetime) -> bool:
 
 async def keep_comparing_records(comparer: RecordComparer) -> None:
     """Compare regularly, forever. The first time is not right after the start, when there is enough to do."""
+    step = comparer.recall
     while True:
-        await comparer.deps.clock.sleep(ROUND)
         try:
-            await comparer.round()
+            await step()
         except PortError as problem:
             log.warning("could not read the audit trail; trying again", problem=str(problem))
+        step = comparer.round
+        await comparer.deps.clock.sleep(ROUND)

@@ -41,6 +41,7 @@ from lockflight.policy.audit.chain import (
     rule_changed,
     rule_deleted,
 )
+from lockflight.policy.record_comparison import count_findings
 from lockflight.policy.records import (
     abort_entry,
     change_entries,
@@ -70,6 +71,8 @@ class _Chain:
     hold: LegalHold = LegalHold()
     compared_at: datetime | None = None
     compared_up_to: int = 0
+    findings: int = 0
+    unread: frozenset[str] = frozenset()
     compared: bool = False
     """Whether the archive was asked for later records."""
     problem: str = ""
@@ -95,7 +98,8 @@ class _Chain:
         if spec.action is AuditAction.COMPARED and spec.sequence > self.compared_up_to:
             covered = int((spec.facts.get("upTo") or {}).get("sequence", 0))
             # Records that were written during the comparison are not covered.
-            self.compared_at = spec.instant
+            self.compared_at, self.findings = spec.instant, count_findings(spec)
+            self.unread = frozenset(str(each["namespace"]) for each in spec.facts.get("notCompared") or ())
             self.compared_up_to = spec.sequence if covered == spec.sequence - 1 else covered
         hold = legal_hold_of(spec)
         if hold is not None and hold.sequence > self.hold.sequence:
@@ -156,7 +160,16 @@ class AuditTrail:
         """The records in the cluster, by stack. Raises PortError."""
         await self._chain(self._root)
         return {
-            stack: Span(chain.first, chain.head, chain.link, chain.hold, chain.compared_at, chain.compared_up_to)
+            stack: Span(
+                chain.first,
+                chain.head,
+                chain.link,
+                chain.hold,
+                chain.compared_at,
+                chain.compared_up_to,
+                chain.findings,
+                chain.unread,
+            )
             for stack, chain in (self._chains or {}).items()
             if chain.first and not chain.problem
         }
