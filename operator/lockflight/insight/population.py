@@ -1,5 +1,6 @@
 """The population of changes that auditors sample from, and the people who took part in each change."""
 
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -7,11 +8,15 @@ from enum import StrEnum
 from typing import Any, Final
 
 from lockflight.api import legacy, reasons
-from lockflight.api.analysis import AnalysisState
-from lockflight.api.auditrecord import AuditAction, AuditRecord
+from lockflight.api.address import cluster_of
+from lockflight.api.analysis import AnalysisState, WatchStatus
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.promotion import Action, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON
+from lockflight.policy.changes.authorization import counted_approvals
 from lockflight.policy.terms.persons import BUILT_IN
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
@@ -31,11 +36,9 @@ def people(change: ChangeRequest, promotions: Iterable[Promotion], records: Iter
     applied = [
         r.spec for r in records if r.spec.action is AuditAction.APPLIED and r.spec.subject.uid in used_promotions
     ]
-    when_used = applied[-1].facts.get("change") if applied else None
-    now = {"planDigest": status.plan_digest, "approvals": [entry.dump() for entry in status.approvals]}
     return _distinct_names(
         ["Lockflight" if change.spec.unauthorized else change.metadata.creator, *(s.by for s in status.submissions)],
-        approvers(when_used or now),
+        _names(_approvals_of_starts(applied) if applied else _approvals_in_status(change)),
         [
             *(spec.facts.get("creator") for spec in applied),
             *(p.metadata.creator for p in promotions if p.metadata.uid in used_promotions),
@@ -56,31 +59,106 @@ def people_in(records: Sequence[AuditRecord]) -> tuple[str, ...]:
         for spec in change_specs
         if spec.action in _DECISIONS
     ]
-    digest = next((facts["planDigest"] for facts in reversed(recorded_changes) if facts.get("planDigest")), None)
+    starts = [spec for spec in specs if spec.action in (AuditAction.APPLIED, AuditAction.STARTED)]
+    last_version = ended[-1] if ended else decided[-1] if decided else {}
     return _distinct_names(
         [
             *(facts.get("creator") for facts in recorded_changes),
             *(spec.by for spec in change_specs if spec.action is AuditAction.SUBMITTED),
         ],
-        approvers({"planDigest": digest, "approvals": decided}),
+        _names(_approvals_of_starts(starts)) if starts else approvers({**last_version, "approvals": decided}),
         [spec.facts.get("creator") for spec in applied],
         [f"{spec.by} ({spec.facts.get('role')})" for spec in change_specs if spec.action is AuditAction.REVIEWED],
     )
 
 
 def approvers(change: Mapping[str, Any]) -> tuple[str, ...]:
-    """Who approved the current plan of a change and did not withdraw the approval."""
-    last_decisions: dict[tuple[str, str], Mapping[str, Any]] = {}
-    for entry in change.get("approvals") or ():
-        if change.get("planDigest") in (None, entry.get("planDigest")):
-            last_decisions[decider(entry), str(entry.get("role"))] = entry
-    return tuple(
-        f"{entry.get('onBehalfOf')} ({role}, relayed from the ticket)"
-        if entry.get("ticket")
-        else f"{' for '.join(filter(None, (str(entry.get('by')), entry.get('onBehalfOf'))))} ({role})"
-        for (_, role), entry in last_decisions.items()
+    """Who approved the current version and plan of a change and did not withdraw the approval."""
+    return _names(_standing_approvals(change))
+
+
+def _standing_approvals(change: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    last_decisions = {(decider(entry), str(entry.get("role"))): entry for entry in change.get("approvals") or ()}
+    return [
+        entry
+        for entry in last_decisions.values()
         if entry.get("decision") == "Approved"
+        and change.get("planDigest") in (None, entry.get("planDigest"))
+        and (change.get("generation") is None or entry.get("generation") in (None, change["generation"]))
+    ]
+
+
+def describe_approval(entry: Mapping[str, Any]) -> str:
+    """Who gave an approval, in which role, and under which condition."""
+    person = " for ".join(
+        filter(None, (None if entry.get("ticket") else str(entry.get("by")), entry.get("onBehalfOf")))
     )
+    notes = [str(entry.get("role")), "relayed from the ticket" if entry.get("ticket") else None]
+    if entry.get("condition"):
+        confirmed = f", confirmed by {entry['confirmedBy']}" if entry.get("confirmedBy") else ""
+        notes.append(f"condition: {entry['condition']}{confirmed}")
+    return f"{person} ({', '.join(filter(None, notes))})"
+
+
+def _names(approvals: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
+    return tuple(map(describe_approval, approvals))
+
+
+def approvals_of_start(start: AuditRecordSpec, earlier: Sequence[AuditRecordSpec] = ()) -> Sequence[Mapping[str, Any]]:
+    """The approvals that counted, from an Applied or Started record. ``earlier`` are other starts, oldest first."""
+    sealed: Sequence[Mapping[str, Any]] | None = (start.facts.get("authorization") or {}).get("approvals")
+    return sealed if sealed is not None else _approvals_of_older_start(start, earlier)
+
+
+_OLDER_VERDICT: Final = re.compile(r" is approved by (.+?)(?:, until .*)?$")
+"""The only place where records without ``authorization`` say who counted. They never change."""
+
+
+def _approvals_of_older_start(
+    start: AuditRecordSpec, earlier: Sequence[AuditRecordSpec]
+) -> Sequence[Mapping[str, Any]]:
+    """The standing approvals of those whom gate ChangeControl named. Which roles were required is not recorded."""
+    facts = start.facts
+    standing = _standing_approvals(facts if start.action is AuditAction.STARTED else facts.get("change") or {})
+    verdict: Mapping[str, Any] = next(
+        (each for each in facts.get("verdicts") or () if each.get("gate") == reasons.CHANGE_CONTROL), {}
+    )
+    if verdict.get("outcome") == "NotApplicable":
+        return ()
+    if verdict.get("reason") == reasons.BACK_OUT:
+        reverted = [
+            each
+            for each in earlier
+            if _change_of(each) == _change_of(start)
+            and each.facts.get("action") != Action.ROLLBACK
+            and each.sequence < start.sequence
+        ]
+        return approvals_of_start(reverted[-1]) if reverted else standing
+    if (named := _OLDER_VERDICT.search(verdict.get("message", ""))) is None:
+        return standing
+    return [each for each in standing if f", {each.get('onBehalfOf') or each.get('by')}, " in f", {named[1]}, "]
+
+
+def _change_of(start: AuditRecordSpec) -> tuple[str, str]:
+    """The UID of the change, and where it was used."""
+    return str((start.facts.get("change") or {}).get("uid")), f"{start.stack}/{start.facts.get('environment')}"
+
+
+def _approvals_of_starts(starts: Sequence[AuditRecordSpec]) -> list[Mapping[str, Any]]:
+    return [approval for start in starts for approval in approvals_of_start(start, starts)]
+
+
+def _approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
+    """The approvals that counted when the change was used, or else those that count now."""
+    status = change.status
+    sealed = {*(index for use in status.used_by for index in use.approvals or ()), *(status.counted_approvals or ())}
+    if sealed:
+        return [each.dump() for each in counted_approvals(change, sealed)]
+    uncounted = {each.index for each in status.uncounted_approvals or ()}
+    roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
+    entries = [{**entry.dump(), "index": index} for index, entry in enumerate(status.approvals)]
+    current = {"generation": change.metadata.generation, "planDigest": status.plan_digest, "approvals": entries}
+    return [each for each in _standing_approvals(current) if each["index"] not in uncounted and each["role"] in roles]
 
 
 def decider(entry: Mapping[str, Any]) -> str:
@@ -112,6 +190,9 @@ class RecordedKind(StrEnum):
     REVERT = "Revert"
     """The operator reverted drift."""
 
+
+UNWATCHED: Final = "Unwatched"
+"""The outcome of a deployment whose watch period has no result."""
 
 _ACTIONS: Final = {Action.ROLLBACK.value: RecordedKind.ROLLBACK, Action.REMOVE.value: RecordedKind.REMOVAL}
 
@@ -152,6 +233,19 @@ class RecordedChange:
     ticket: RecordedTicket | None = None
     needs_ticket: bool = False
     """Whether the environment required a change system then, or had before."""
+    cluster: str | None = None
+    """None for the hub, and for what is not about one cluster."""
+    not_started: tuple[str, ...] = ()
+    """In the last row of a promotion that ended early: the clusters that it never reached."""
+    promotion_phase: str | None = None
+    """How the promotion as a whole has ended."""
+    went_wrong: bool = False
+    """Whether it has ended as anything but a healthy success."""
+
+    @property
+    def place(self) -> str:
+        """The environment, with the cluster if there is one."""
+        return f"{self.environment} ({self.cluster})" if self.cluster else self.environment
 
     def row(self) -> dict[str, Any]:
         """The change for tables and programs."""
@@ -172,6 +266,7 @@ class RecordedChange:
             "record": self.record.metadata.name,
             "hash": spec.hash,
             "ticket": self.ticket.data() if self.ticket else None,
+            "cluster": self.cluster,
         }
 
 
@@ -291,7 +386,9 @@ class _Context:
         self._tiers: dict[tuple[str, str], str] = {}
         self._ends: dict[tuple[str, str], AuditRecord] = {}
         self._reviews: dict[tuple[str, str], AuditRecord] = {}
-        self._unhealthy: set[tuple[str, str]] = set()
+        self._watched: dict[tuple[str, str], str] = {}
+        self._starts: dict[tuple[str, str], list[AuditRecordSpec]] = {}
+        self._under_change: dict[tuple[str, str], list[AuditRecordSpec]] = {}
         self._targets: set[tuple[str, str, str]] = set()
         for record in records:
             spec = record.spec
@@ -300,12 +397,14 @@ class _Context:
                 self._tiers[spec.stack, spec.subject.name] = str((spec.facts.get("spec") or {}).get("tier", ""))
             elif spec.action is AuditAction.APPLIED:
                 self._targets.add((spec.stack, str(spec.facts.get("environment")), str(spec.facts.get("application"))))
+                self._starts.setdefault(change_key, []).append(spec)
+                self._under_change.setdefault(_change_of(spec), []).append(spec)
             elif spec.action is AuditAction.FINISHED:
                 self._ends[change_key] = record
             elif spec.action is AuditAction.REVIEWED:
                 self._reviews[change_key] = record
-            elif spec.action is AuditAction.MEASURED and _is_failed_watch(spec.facts):
-                self._unhealthy.add(change_key)
+            elif spec.action is AuditAction.MEASURED and (result := _bad_watch(spec.facts)):
+                self._watched[change_key] = result
 
     def rows(self, record: AuditRecord) -> Iterator[RecordedChange]:
         """The changes that the record is about; usually none."""
@@ -335,7 +434,12 @@ class _Context:
     def _deployment(self, record: AuditRecord) -> RecordedChange:
         spec, facts = record.spec, record.spec.facts
         change, end = facts.get("change") or {}, self._ends.get((spec.stack, spec.subject.uid))
-        environment, phase = str(facts.get("environment", "")), str(end.spec.facts.get("phase", "")) if end else ""
+        environment, cluster = str(facts.get("environment", "")), cluster_of(str(facts.get("namespace", "")))
+        key, ended = (spec.stack, spec.subject.uid), end.spec.facts if end else {}
+        outcome = _outcome_in(cluster, ended)
+        if key in self._watched and outcome != Phase.ROLLED_BACK:
+            outcome = self._watched[key]
+        states = ended.get("clusters") or {} if spec is self._starts[key][-1] else {}
         return RecordedChange(
             record=record,
             kind=_ACTIONS.get(str(facts.get("action")), RecordedKind.DEPLOYMENT),
@@ -346,13 +450,17 @@ class _Context:
             change=facts.get("changeName"),
             type=change.get("type"),
             by=(str(facts["creator"]),) if facts.get("creator") else ("operator",),
-            approvers=approvers(change),
-            outcome=reasons.UNHEALTHY if (spec.stack, spec.subject.uid) in self._unhealthy else phase,
+            approvers=_names(approvals_of_start(spec, self._under_change[_change_of(spec)])),
+            outcome=outcome,
+            cluster=cluster or None,
+            not_started=tuple(name for name, state in states.items() if state == "NotStarted"),
+            promotion_phase=ended.get("phase"),
+            went_wrong=outcome not in ("", Phase.SUCCEEDED),
         )
 
     def _activity(self, record: AuditRecord) -> Iterator[RecordedChange]:
         spec, facts = record.spec, record.spec.facts
-        activity = facts.get("activity") or {}
+        activity, review = facts.get("activity") or {}, self._reviews.get((spec.stack, spec.subject.uid))
         for environment in facts.get("environments") or ():
             yield RecordedChange(
                 record=record,
@@ -364,8 +472,9 @@ class _Context:
                 change=spec.subject.name,
                 type=facts.get("type"),
                 by=(str(facts["creator"]),) if facts.get("creator") else (),
-                approvers=approvers(facts),
+                approvers=_names(approvals_of_start(spec)),
                 outcome=self._outcome(spec.stack, spec.subject.uid),
+                went_wrong=review is not None and review.spec.facts.get("outcome") != ReviewOutcome.SUCCESSFUL,
             )
 
     def _by_hand(self, record: AuditRecord) -> RecordedChange:
@@ -403,8 +512,22 @@ class _Context:
         return self._tiers.get((stack, environment)) or None
 
 
-def _is_failed_watch(facts: Mapping[str, Any]) -> bool:
-    return (facts.get("period"), facts.get("state")) == ("Watch", AnalysisState.FAILED)
+def _outcome_in(cluster: str, end: Mapping[str, Any]) -> str:
+    """How a promotion has ended in one of its clusters, given the facts of its end. Empty if it has not ended."""
+    phase, states = str(end.get("phase", "")), end.get("clusters") or {}
+    has_stopped_elsewhere = not {"Deployed", "Unchanged"}.issuperset(states.values())
+    if states.get(cluster) == "Deployed" and has_stopped_elsewhere:
+        return Phase.SUCCEEDED.value
+    return Phase.ROLLED_BACK.value if (phase, states.get(cluster)) == (Phase.FAILED, "RolledBack") else phase
+
+
+def _bad_watch(facts: Mapping[str, Any]) -> str | None:
+    """The outcome of a deployment whose watch period has failed, or has no result."""
+    if facts.get("period") != "Watch":
+        return None
+    if facts.get("state") == AnalysisState.FAILED:
+        return reasons.UNHEALTHY
+    return UNWATCHED if is_inconclusive(WatchStatus.model_validate(facts, extra="ignore")) else None
 
 
 def _requested(facts: Mapping[str, Any]) -> str | None:

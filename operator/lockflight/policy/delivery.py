@@ -3,9 +3,10 @@
 The report on release cadence and the metrics use the same functions, so that they agree.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import Enum, auto
 from math import ceil
 from statistics import median
 from typing import Final
@@ -15,10 +16,35 @@ from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.environments.waves import clusters_with_release
 
 WINDOWS: Final = {"30d": timedelta(days=30), "90d": timedelta(days=90)}
 """For how long back the figures are computed."""
 _MOST: Final = 0.9
+
+
+class End(Enum):
+    """What a final phase means for a promotion that was started. All but a success are exceptions in reports."""
+
+    SUCCESS = auto()
+    FAILURE = auto()
+    STOPPED = auto()
+    """A failure, unless nothing had been changed yet."""
+    REFUSED = auto()
+    """A failure if people rejected what was deployed. A gate that denies a further cluster is none."""
+    UNFINISHED = auto()
+    """Nothing says that the release is bad."""
+
+
+ENDS: Final[Mapping[Phase, End]] = {
+    Phase.SUCCEEDED: End.SUCCESS,
+    Phase.FAILED: End.FAILURE,
+    Phase.ROLLED_BACK: End.FAILURE,
+    Phase.ABORTED: End.STOPPED,
+    Phase.REJECTED: End.REFUSED,
+    Phase.EXPIRED: End.UNFINISHED,
+    Phase.SUPERSEDED: End.UNFINISHED,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +54,7 @@ class Deployment:
     promotion: Promotion
     started_at: datetime
     failed: bool
-    """Whether it failed, also in its watch period, or was rolled back, also later under the same change."""
+    """Whether it failed, also in its watch period, was aborted, or was rolled back later."""
     emergency: bool
     """Whether it was made under an emergency change."""
     hotfix: bool
@@ -55,9 +81,9 @@ def deployments(
 ) -> list[Deployment]:
     """The deployments of one stack to these environments, the earliest first."""
     started = _started(promotions, environments)
-    rollbacks = _rollbacks(started)
+    taken_back = _rolled_back_later(started, changes)
     return [
-        _deployment(promotion, started_at, releases, changes, rollbacks)
+        _deployment(promotion, started_at, releases, changes, taken_back)
         for started_at, promotion in started
         if promotion.spec.action is Action.DEPLOY
     ]
@@ -72,23 +98,61 @@ def _started(promotions: Iterable[Promotion], environments: Iterable[str]) -> li
     return sorted(started_promotions, key=lambda row: row[0])
 
 
-def _rollbacks(started: Iterable[tuple[datetime, Promotion]]) -> Mapping[str, datetime]:
-    """By environment and change: the last rollback."""
-    return {
-        f"{promotion.spec.environment_ref.name}/{promotion.status.change}": started_at
-        for started_at, promotion in started
+def _target(promotion: Promotion) -> tuple[str, str]:
+    return promotion.spec.environment_ref.name, promotion.status.application or ""
+
+
+def _rolled_back_later(
+    started: Sequence[tuple[datetime, Promotion]], changes: Mapping[str, ChangeRequest]
+) -> frozenset[str]:
+    """The UIDs of the deployments that were rolled back under their change, or under another before it closed."""
+    last_rollbacks = {
+        (*_target(promotion), promotion.status.change): began
+        for began, promotion in started
         if promotion.spec.action is Action.ROLLBACK and promotion.status.change is not None
     }
-
-
-def _failed(promotion: Promotion, began: datetime, rollbacks: Mapping[str, datetime]) -> bool:
-    """Whether a deployment failed, also in its watch period, or was rolled back, also later under the same change."""
-    rollback_at = rollbacks.get(f"{promotion.spec.environment_ref.name}/{promotion.status.change}")
-    return (
-        promotion.status.phase in (Phase.FAILED, Phase.ROLLED_BACK)
-        or failed_watch(promotion) is not None
-        or (rollback_at is not None and rollback_at > began)
+    under_same_change = (
+        promotion.metadata.uid
+        for began, promotion in started
+        if last_rollbacks.get((*_target(promotion), promotion.status.change or ""), began) > began
     )
+    uses = (use for change in changes.values() for use in change.status.used_by)
+    return frozenset((*under_same_change, *(use.promotion_uid for use in uses if use.rolled_back_by)))
+
+
+def _remediation(promotion: Promotion) -> str | None:
+    return promotion.status.execution.remediation if promotion.status.execution else None
+
+
+def _was_backed_out(promotion: Promotion) -> bool:
+    """Whether the promotion itself has taken back what it did in the cluster in which it stopped."""
+    status = promotion.status
+    if _remediation(promotion) not in ("Rollback", "Uninstall") or status.finished_at is None:
+        return False
+    return status.phase is Phase.ROLLED_BACK or all(c.state in ("RolledBack", "Pending") for c in status.components)
+
+
+def has_failed(promotion: Promotion) -> bool:
+    """Whether a promotion that was started has failed, also in its watch period."""
+    status = promotion.status
+    if failed_watch(promotion) is not None:
+        return True
+    match ENDS[status.phase] if status.phase is not None and status.phase.final else None:
+        case End.FAILURE:
+            return True
+        case End.STOPPED:
+            return _remediation(promotion) != "None" or bool(clusters_with_release(status.waves))
+        case End.REFUSED:
+            return status.verified_at is not None
+        case End.SUCCESS | End.UNFINISHED | None:
+            return False
+
+
+def change_type(promotion: Promotion, change: ChangeRequest | None) -> ChangeType | None:
+    """The type of the change under which it started. ``change`` answers for what an older operator started."""
+    if promotion.status.authorization is not None:
+        return promotion.status.authorization.change_type
+    return change.spec.type if change is not None else None
 
 
 def _deployment(
@@ -96,10 +160,10 @@ def _deployment(
     began: datetime,
     releases: Mapping[str, Release],
     changes: Mapping[str, ChangeRequest],
-    rollbacks: Mapping[str, datetime],
+    taken_back: Container[str],
 ) -> Deployment:
     change, release = changes.get(promotion.status.change or ""), releases.get(promotion.spec.release_ref.name)
-    failed = _failed(promotion, began, rollbacks)
+    failed = has_failed(promotion) or promotion.metadata.uid in taken_back
     source = release.spec.source if release else None
     created_at = (source.committed_at if source else None) or (release.metadata.creation_timestamp if release else None)
     deployed = promotion.status.deployed_at
@@ -107,7 +171,7 @@ def _deployment(
         promotion=promotion,
         started_at=began,
         failed=failed,
-        emergency=change is not None and change.spec.type is ChangeType.EMERGENCY,
+        emergency=change_type(promotion, change) is ChangeType.EMERGENCY,
         hotfix=release is not None and release.spec.type is ReleaseType.HOTFIX,
         lead_time=deployed - created_at if created_at and deployed and not failed else None,
     )
@@ -125,22 +189,37 @@ class Recovery:
 def recoveries(
     promotions: Iterable[Promotion], changes: Mapping[str, ChangeRequest], environments: Iterable[str]
 ) -> list[Recovery]:
-    """How long applications were broken, until a deployment or rollback succeeded.
+    """How long applications were broken, until a deployment or rollback succeeded, or one had backed out.
 
     The time begins when the incident was opened for which the change was made, or else when a deployment failed.
+    For one that backed out, that is its start.
     """
     started = _started(promotions, environments)
-    rollbacks, broken, resolved = _rollbacks(started), dict[tuple[str, str], datetime](), set[tuple[str, str, str]]()
+    taken_back, broken = _rolled_back_later(started, changes), dict[tuple[str, str], datetime]()
+    resolved, verified_but_bad = set[tuple[str, str, str]](), set[tuple[str, str]]()
     found = []
     for began, promotion in started:
         status, environment = promotion.status, promotion.spec.environment_ref.name
-        target, deploys = (environment, status.application or ""), promotion.spec.action is Action.DEPLOY
-        if deploys and _failed(promotion, began, rollbacks):
+        target, deploys = _target(promotion), promotion.spec.action is Action.DEPLOY
+        if deploys and _remediation(promotion) == "None":
+            # It failed before it had changed anything.
+            continue
+        if deploys and _was_backed_out(promotion):
+            # It returns to the last verified release, which only helps if that one is good.
+            if target not in verified_but_bad and status.finished_at is not None:
+                last_start = max([began, *(wave.started_at for wave in status.waves if wave.started_at)])
+                since = broken.pop(target, last_start)
+                found.append(Recovery(environment, status.finished_at, max(status.finished_at - since, timedelta())))
+        elif deploys and (has_failed(promotion) or promotion.metadata.uid in taken_back):
             watch = failed_watch(promotion)
             broken.setdefault(target, (watch.finished_at if watch else None) or status.finished_at or began)
+            if status.verified_at is not None:
+                verified_but_bad.add(target)
         elif status.phase is Phase.SUCCEEDED and promotion.spec.action is not Action.REMOVE:
+            verified_but_bad.discard(target)
             broken_since, change = broken.pop(target, None), changes.get(status.change or "")
-            incident = change.spec.incident if change else None
+            source = status.authorization or (change.spec if change else None)
+            incident = source.incident if source else None
             if incident is not None and (*target, incident.id) not in resolved:
                 resolved.add((*target, incident.id))
                 broken_since = incident.opened_at

@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount, find
 from lockflight.api.environment import ChangeControl, Environment, Item, TargetStatus
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.promotion import Promotion
 from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import (
     MEANING,
@@ -39,9 +39,9 @@ from lockflight.insight.documents.rules import changed_rules, rules_of_environme
 from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.population import recorded_changes
 from lockflight.insight.views.drift import drift_in, drift_lines
-from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.evidence import required_evidence
 from lockflight.policy.approvals.required import baseline_for_tier
+from lockflight.policy.delivery import ENDS, End, change_type, has_failed
 from lockflight.policy.environments.effective import merge_baseline
 
 _CARRIED_OUT: Final = (ChangePhase.IMPLEMENT, ChangePhase.REVIEW, ChangePhase.CLOSED)
@@ -239,15 +239,13 @@ def _drift(environment: Environment) -> tuple[Block | None, Block | None]:
 
 def _figures(promotions: Sequence[Promotion], unauthorized: Sequence[ChangeRequest], m: Material) -> Facts:
     started = [p for p in promotions if began(p) is not None]
-    types = [change.spec.type for p in started if (change := m.change(p.status.change)) is not None]
-
-    def count(*phases: Phase) -> int:
-        return sum((Phase.FAILED if failed_watch(p) else p.status.phase) in phases for p in started)
-
+    types = [change_type(p, m.change(p.status.change)) for p in started]
+    ends = [ENDS[phase] for p in started if (phase := p.status.phase) and phase.final and not has_failed(p)]
     return facts(
         ("Deployments started", len(started)),
-        ("Succeeded", count(Phase.SUCCEEDED)),
-        ("Failed or rolled back", count(Phase.FAILED, Phase.ROLLED_BACK)),
+        ("Succeeded", ends.count(End.SUCCESS)),
+        ("Failed or rolled back", sum(map(has_failed, started))),
+        ("Ended unfinished", len(ends) - ends.count(End.SUCCESS) or None),
         *((f"Under {kind.value} changes", sum(t is kind for t in types)) for kind in ChangeType),
         ("Ended before they started", sum(_gave_up(p) for p in promotions)),
         ("Unauthorized changes found", len(unauthorized)),

@@ -1,6 +1,6 @@
 """The overview of a period for auditors: first the exceptions, then all changes."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from zoneinfo import ZoneInfo
@@ -10,11 +10,17 @@ from lockflight.insight.audit import verify_chain
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.documents.model import Block, Document, Section, document, facts, section, table, text
 from lockflight.insight.documents.rules import changed_rules
-from lockflight.insight.population import RecordedChange, RecordedKind, count_by_kind, decider, recorded_changes
+from lockflight.insight.population import (
+    RecordedChange,
+    RecordedKind,
+    approvals_of_start,
+    count_by_kind,
+    decider,
+    describe_approval,
+    recorded_changes,
+)
 from lockflight.insight.views.audit import left
 from lockflight.policy.audit.chain import Finding, Flaw
-
-_BAD_ENDS = ("Failed", "RolledBack")
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +145,7 @@ def _exceptions(
             "emergency changes",
             ("At", "Stack", "Environment", "Application", "What", "Change", "Approved by", "Outcome", "Review"),
             [
-                (r.record.spec.instant, r.record.spec.stack, r.environment, r.application, r.what, r.change,
+                (r.record.spec.instant, r.record.spec.stack, r.place, r.application, r.what, r.change,
                  r.approvers, r.outcome, _review(r, all_records))
                 for r in rows if r.type == "Emergency" and r.kind is not RecordedKind.BY_HAND
             ],
@@ -150,7 +156,7 @@ def _exceptions(
             [
                 (r.spec.instant, f"{r.spec.subject.namespace}/{r.spec.subject.name}", r.spec.facts.get("change"),
                  r.spec.facts.get("environment"), r.spec.facts.get("justification"),
-                 [row.get("by") for row in r.spec.facts.get("approvals") or ()])
+                 _overridden_by(r, all_records))
                 for r in of(AuditAction.OVERRIDDEN)
             ],
         ),
@@ -167,9 +173,8 @@ def _exceptions(
             "failed deployments and rollbacks",
             ("At", "Stack", "Environment", "Application", "What", "Change", "Outcome"),
             [
-                (r.record.spec.instant, r.record.spec.stack, r.environment, r.application, r.what, r.change,
-                 r.outcome or "Rollback")
-                for r in rows if r.outcome in _BAD_ENDS or r.kind is RecordedKind.ROLLBACK
+                (r.record.spec.instant, r.record.spec.stack, place, r.application, r.what, r.change, outcome)
+                for r in rows for place, outcome in _setbacks(r)
             ],
         ),
         (
@@ -188,6 +193,34 @@ def _exceptions(
     ]  # fmt: skip
 
 
+def _setbacks(change: RecordedChange) -> Iterator[tuple[str, str]]:
+    """Where it was a rollback or no healthy success, and how it ended there."""
+    if change.went_wrong or change.kind is RecordedKind.ROLLBACK:
+        yield change.place, change.outcome or "Rollback"
+    for cluster in change.not_started:
+        yield f"{change.environment} ({cluster})", f"{change.promotion_phase} before it started there"
+
+
+def _overridden_by(override: AuditRecord, records: Sequence[AuditRecord]) -> list[str]:
+    """Who let a promotion pass a freeze, by the record of its start: older records of overrides list all approvals."""
+    spec = override.spec
+    listed = spec.facts.get("approvals") or ()
+    starts = [r.spec for r in records if r.spec.action is AuditAction.APPLIED and r.spec.subject.uid == spec.key]
+    freeze = f"{spec.subject.namespace}/{spec.subject.name}"
+    sealed = [
+        approval
+        for start in starts
+        for passed in (start.facts.get("authorization") or {}).get("freezes") or ()
+        for approval in approvals_of_start(start)
+        if passed["freeze"] == freeze and approval["index"] in passed["overriddenBy"]
+    ]
+    if starts and not sealed:
+        named = {(each.get("role"), each.get("by")) for each in listed}
+        counted = (approval for start in starts for approval in approvals_of_start(start))
+        listed = [each for each in counted if (each.get("role"), each.get("by")) in named]
+    return list(dict.fromkeys(map(describe_approval, sealed or listed)))
+
+
 def _review(row: RecordedChange, records: Iterable[AuditRecord]) -> str:
     """The last review of the row's change."""
     namespace, _, name = (row.change or "").rpartition("/")
@@ -203,13 +236,20 @@ def _review(row: RecordedChange, records: Iterable[AuditRecord]) -> str:
 def _reviewed_by_approvers(
     in_period: Sequence[AuditRecord], all_records: Sequence[AuditRecord]
 ) -> Iterable[tuple[object, ...]]:
-    """Changes whose reviewer had approved them."""
+    """Changes whose reviewer's approval had counted for a start. A ratification is no such approval."""
+    starts = [r.spec for r in all_records if r.spec.action in (AuditAction.APPLIED, AuditAction.STARTED)]
+    counted = {
+        ((start.facts.get("change") or start.facts).get("uid"), approval.get("by"), approval.get("onBehalfOf"))
+        for start in starts
+        for approval in approvals_of_start(start)
+    }
+    started = {(start.facts.get("change") or start.facts).get("uid") for start in starts}
     approved: dict[str, set[str]] = {}
-    for record in all_records:
-        if record.spec.action is AuditAction.APPROVED and record.spec.subject.kind == "ChangeRequest":
-            approved.setdefault(record.spec.subject.uid, set()).add(
-                decider({**record.spec.facts, "by": record.spec.by})
-            )
+    for spec in (record.spec for record in all_records if record.spec.action is AuditAction.APPROVED):
+        uid = spec.subject.uid
+        # The starts of a bulk change are in other chains, which may not have been read.
+        if (uid, spec.by, spec.facts.get("onBehalfOf")) in counted or uid not in started:
+            approved.setdefault(uid, set()).add(decider({**spec.facts, "by": spec.by}))
     for record in in_period:
         spec = record.spec
         approvers = approved.get(spec.subject.uid, ())
@@ -224,7 +264,7 @@ def _findings(findings: Sequence[Finding]) -> Block | None:
 
 def _changes(rows: Sequence[RecordedChange]) -> Block:
     cells = [
-        (r.record.spec.instant, r.kind.value, r.record.spec.stack, r.environment, r.application, r.what, r.change, r.by,
+        (r.record.spec.instant, r.kind.value, r.record.spec.stack, r.place, r.application, r.what, r.change, r.by,
          r.approvers, r.outcome, r.record.metadata.name)
         for r in rows
     ]  # fmt: skip

@@ -10,7 +10,14 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.failures import ReplacedFailure
 from lockflight.insight.audit import RuleVersion, verify_chain
 from lockflight.insight.documents.environment import period_text
-from lockflight.insight.population import RecordedChange, RecordedTicket, count_by_kind, without_ticket
+from lockflight.insight.population import (
+    RecordedChange,
+    RecordedTicket,
+    approvals_of_start,
+    count_by_kind,
+    describe_approval,
+    without_ticket,
+)
 from lockflight.policy.approvals.failures import describe_replacement
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.record_comparison import (
@@ -214,11 +221,16 @@ def population_row(row: RecordedChange) -> tuple[str, ...]:
 
 
 def population_table(changes: Sequence[RecordedChange]) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
-    """Headers and rows. Where a change system is used, the last column is the ticket."""
-    if not any(change.ticket or change.needs_ticket for change in changes):
-        return POPULATION_HEADERS, [population_row(change) for change in changes]
-    rows = [(*population_row(change), change.ticket.number if change.ticket else "-") for change in changes]
-    return (*POPULATION_HEADERS, "Ticket"), rows
+    """Headers and rows. The last columns, Ticket and Cluster, are only there if a change system or cluster is used."""
+    headers: tuple[str, ...] = POPULATION_HEADERS
+    rows = [population_row(change) for change in changes]
+    if any(change.ticket or change.needs_ticket for change in changes):
+        headers += ("Ticket",)
+        rows = [(*row, each.ticket.number if each.ticket else "-") for row, each in zip(rows, changes, strict=True)]
+    if any(change.cluster for change in changes):
+        headers += ("Cluster",)
+        rows = [(*row, each.cluster or "-") for row, each in zip(rows, changes, strict=True)]
+    return headers, rows
 
 
 def ticket_exceptions(
@@ -345,6 +357,8 @@ def basis(applied: AuditRecord) -> Iterator[str]:
         groups = f" [{', '.join(entry['groups'])}]" if entry.get("groups") else ""
         relayed = f", relayed from the ticket for {entry.get('onBehalfOf')}" if entry.get("ticket") else ""
         yield f"{entry.get('decision')} by {entry.get('by')} as {entry.get('role')}{groups}{relayed}"
+    if counted := approvals_of_start(applied.spec):
+        yield f"approvals that counted: {', '.join(map(describe_approval, counted))}"
     for item in facts.get("evidence") or ():
         yield f"evidence {item.get('type')}: {item.get('result')} {item.get('url', '')}".rstrip()
     for item in facts.get("attested") or ():
