@@ -1036,6 +1036,32 @@ spec:
                 items:
                   description: 'An obligation of a change: a bypassed gate, its ratification or its review.'
                   properties:
+                    approvals:
+                      description: 'For Ratification: who has to ratify if the environments no longer have emergency rules.'
+                      items:
+                        description: How many different people with a role are required.
+                        properties:
+                          count:
+                            description: Number of different people. Default 1.
+                            format: int64
+                            maximum: 10
+                            minimum: 1
+                            type: integer
+                          role:
+                            description: The role, as named in RBAC (approvalroles).
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - role
+                        type: object
+                      maxItems: 8
+                      minItems: 1
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - role
+                      x-kubernetes-list-type: map
                     dueBy:
                       description: Deadline. An overdue debt blocks other changes.
                       format: date-time
@@ -1046,8 +1072,8 @@ spec:
                       maxLength: 253
                       type: string
                     gate:
-                      description: Soak, Cadence, ChangeWindow, ReviewDebt, SignOffs, Evidence, Order, Ticket, Ratification
-                        or Review.
+                      description: Soak, Cadence, ChangeWindow, ReviewDebt, SignOffs, Evidence, Order, Ticket, Metrics,
+                        Ratification or Review.
                       maxLength: 32
                       type: string
                     settledAt:
@@ -1402,6 +1428,15 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
+              outcome:
+                description: 'In phase Closed: the outcome of the review. Never Successful if the release failed, did
+                  not stay, or has no result of its watch period.'
+                enum:
+                - Successful
+                - WithIssues
+                - BackedOut
+                - Failed
+                type: string
               phase:
                 description: ITIL phase of the change, for people.
                 enum:
@@ -1657,8 +1692,9 @@ spec:
                         - Evidence
                         - Order
                         - Ticket
+                        - Metrics
                         type: string
-                      maxItems: 8
+                      maxItems: 9
                       type: array
                       x-kubernetes-list-type: set
                     by:

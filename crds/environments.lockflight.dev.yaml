@@ -275,7 +275,8 @@ spec:
                         - role
                         x-kubernetes-list-type: map
                       bypass:
-                        description: 'Gates that it may bypass. Everything bypassed is due afterwards. Default: none.'
+                        description: 'Gates that it may bypass. With Metrics or Soak, it continues if a verification by
+                          metrics has no value. Everything bypassed is due afterwards. Default: none.'
                         items:
                           description: Gates that an emergency may bypass. Those that protect the content, permissions
                             and target are not included.
@@ -288,8 +289,9 @@ spec:
                           - Evidence
                           - Order
                           - Ticket
+                          - Metrics
                           type: string
-                        maxItems: 8
+                        maxItems: 9
                         type: array
                         x-kubernetes-list-type: set
                       orderDownTo:

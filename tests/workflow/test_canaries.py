@@ -197,6 +197,9 @@ async def test_an_emergency_allows_skipping(canary: Canary) -> None:
     await canary.begin({"emergency": True})
     await canary.decide(skip=True)
     assert ((await canary.shown())["skippedBy"], canary.written) == ("sam", [])
+    assert "Metrics" in {
+        debt["gate"] for debt in (await canary.fake.status("ChangeRequest", "payments-1.1.0"))["debts"]
+    }
     await canary.wait()
     assert canary.written == [{"promoteFull": True}]
 

@@ -112,6 +112,7 @@ class Bypass(StrEnum):
     EVIDENCE = "Evidence"
     ORDER = "Order"
     TICKET = "Ticket"
+    METRICS = "Metrics"
 
 
 class Review(Schema):
@@ -120,7 +121,7 @@ class Review(Schema):
     role: Label = Field(description="Role in which the person reviews.")
     outcome: ReviewOutcome
     summary: Text = Field(description="What happened and what was learned.")
-    accepts: Annotated[tuple[Bypass, ...], Field(max_length=8, json_schema_extra=SET)] = Field(
+    accepts: Annotated[tuple[Bypass, ...], Field(max_length=9, json_schema_extra=SET)] = Field(
         (),
         description="Debts accepted permanently, by a role that may ratify emergencies in that environment. Explain "
         "why in summary.",

@@ -18,6 +18,7 @@ from lockflight.api.change_records import (
     FindingStatus,
     Incident,
     Review,
+    ReviewOutcome,
     SeenDecisions,
     Submission,
     Unauthorized,
@@ -633,6 +634,11 @@ class ChangeRequestStatus(Schema):
     in_use: bool = Field(False, description="True in phases Implement and Review. The change cannot be deleted then.")
     counted_approvals: ApprovalIndexes | None = Field(
         None, description="For an activity: indexes of the approvals that count, or that counted when it began."
+    )
+    outcome: ReviewOutcome | None = Field(
+        None,
+        description="In phase Closed: the outcome of the review. Never Successful if the release failed, did not stay, "
+        "or has no result of its watch period.",
     )
 
 

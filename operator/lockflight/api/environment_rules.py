@@ -346,8 +346,10 @@ class EmergencyControl(Schema):
         description="Incident severities that justify an emergency change. Default: Sev1, the only one that tier "
         "Production accepts.",
     )
-    bypass: Annotated[tuple[Bypass, ...], Field(max_length=8, json_schema_extra=SET)] | None = Field(
-        None, description="Gates that it may bypass. Everything bypassed is due afterwards. Default: none."
+    bypass: Annotated[tuple[Bypass, ...], Field(max_length=9, json_schema_extra=SET)] | None = Field(
+        None,
+        description="Gates that it may bypass. With Metrics or Soak, it continues if a verification by metrics has no "
+        "value. Everything bypassed is due afterwards. Default: none.",
     )
     order_down_to: Literal[Tier.INTEGRATION, Tier.SYSTEM_TEST, Tier.UAT] | None = Field(
         None, description="With Order in bypass: environments of this tier and of lower tiers cannot be skipped."
@@ -363,8 +365,8 @@ class Debt(Schema):
     """An obligation of a change: a bypassed gate, its ratification or its review."""
 
     gate: Annotated[str, Field(max_length=32)] = Field(
-        description="Soak, Cadence, ChangeWindow, ReviewDebt, SignOffs, Evidence, Order, Ticket, Ratification or "
-        "Review."
+        description="Soak, Cadence, ChangeWindow, ReviewDebt, SignOffs, Evidence, Order, Ticket, Metrics, "
+        "Ratification or Review."
     )
     environment: ObjectName | None = Field(None, description="Environment in which the gate was bypassed.")
     upstream: ObjectName | None = Field(None, description="For SignOffs and Order: the environment that was skipped.")
@@ -373,6 +375,9 @@ class Debt(Schema):
     due_by: Time = Field(description="Deadline. An overdue debt blocks other changes.")
     settled_by: Annotated[str, Field(max_length=512)] | None = Field(None, description="What or who settled it.")
     settled_at: Time | None = Field(None, description="When it was settled.")
+    approvals: Approvals | None = Field(
+        None, description="For Ratification: who has to ratify if the environments no longer have emergency rules."
+    )
 
     @property
     def key(self) -> tuple[str, str | None, str | None]:

@@ -6,11 +6,15 @@ from datetime import datetime
 from typing import Final, Literal
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import Approval, ChangeRequest
+from lockflight.api.changerequest import BEGUN, Approval, ChangeRequest
 from lockflight.api.changesystem import ChangeSystem, ChangeSystemSpec, SystemType
 from lockflight.api.common import ChangeType
 from lockflight.api.tickets import ConnectorProblem, TicketApproval, TicketReading, TicketRecord, TicketStage
 from lockflight.connector.problems import problem
+from lockflight.policy.approvals.required import is_among
+from lockflight.policy.changes.emergency import emergency_approvers, is_emergency
+from lockflight.policy.changes.lifecycle import roles_for_next_start
+from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.tickets import Reading, Vote
 
 DEFAULT_ROLES: Final[Mapping[SystemType, Mapping[str, tuple[str, ...]]]] = {
@@ -128,7 +132,6 @@ def relay(change: ChangeRequest, record: TicketRecord, reading: Reading, spec: C
     status = change.status
     if record.plan_digest is None:
         return Relay()
-    needed = {need.role for need in (*(status.required_approvals or ()), *(status.missing_approvals or ()))}
     relayed = {(e.on_behalf_of or "", e.role): e.decision for e in status.approvals if e.ticket == record.key}
     decided: dict[tuple[str, str], _Decision] = {}
     not_relayed: list[str] = []
@@ -141,7 +144,7 @@ def relay(change: ChangeRequest, record: TicketRecord, reading: Reading, spec: C
             doubts[person] = why_not_relayed(spec, vote) or ""
             not_relayed.append(doubts[person])
         else:
-            for role in [each for each in roles if each in needed or (person, each) in relayed] or roles[:1]:
+            for role in _roles_to_relay(change, person, roles, [each for each in roles if (person, each) in relayed]):
                 if decided.get((person, role)) != "Rejected":
                     decided[person, role] = "Approved" if vote.approves else "Rejected"
     gone = [key for key, decision in relayed.items() if decision == "Approved" and key not in decided]
@@ -155,6 +158,25 @@ def relay(change: ChangeRequest, record: TicketRecord, reading: Reading, spec: C
         approvals=tuple(entry for entry in entries if entry.decision == "Approved"),
         not_relayed=tuple(dict.fromkeys(not_relayed)),
     )
+
+
+def _roles_to_relay(change: ChangeRequest, person: str, roles: Sequence[str], relayed: Sequence[str]) -> Sequence[str]:
+    """In which of its group's ``roles`` a vote is recorded. It stays in those in which it was ``relayed`` before."""
+    status = change.status
+    required = {need.role for need in status.required_approvals or ()}
+    missing = {need.role for need in status.missing_approvals or ()}
+    if not (is_emergency(change) and status.used_by):
+        return [each for each in roles if each in required | missing or each in relayed] or roles[:1]
+    # A vote after the deployment ratifies the emergency, unless another start lacks approvals. It never does both.
+    if approving := roles_for_next_start(change).intersection(roles):
+        wanted = [each for each in roles if each in approving]
+    elif is_among(person, emergency_approvers(change), BUILT_IN):
+        wanted = [] if relayed else [each for each in roles if each in required]
+    else:
+        # For a few seconds after the start, the status does not ask for the ratification yet.
+        ratifying = [each for each in roles if each not in required]
+        wanted = [each for each in roles if each in missing and status.phase in BEGUN] or ratifying[:1]
+    return list(dict.fromkeys((*relayed, *wanted))) or roles[:1]
 
 
 def _entry(record: TicketRecord, person: str, role: str, decision: str, doubt: str | None) -> Approval:

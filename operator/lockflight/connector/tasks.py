@@ -13,6 +13,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.tickets import TicketRecord, TicketStage
 from lockflight.connector.content import plan_line
 from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.changes.lifecycle import outcome_of_uses
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.tickets import Step
@@ -184,18 +185,19 @@ def _afterwards(subject: str, use: Use, deployment: Deployment | None) -> Iterat
 
 def _outcome(change: ChangeRequest, deployments: Mapping[str, Deployment]) -> ReviewOutcome:
     """What the deployments say, until people have reviewed the change."""
-    uses = change.status.used_by
-    known = [deployments[use.promotion_uid] for use in uses if use.promotion_uid in deployments]
-    rollbacks = [each for each in known if each.action is Action.ROLLBACK]
-    if any(each.phase is Phase.SUCCEEDED for each in rollbacks) or any(use.rollback and use.finished for use in uses):
-        return ReviewOutcome.BACKED_OUT
-    if rollbacks or any(each.failed_later for each in known) or any(use.failed_later or use.rollback for use in uses):
-        return ReviewOutcome.FAILED
-    if uses and not set(change.spec.environments) <= {
-        use.environment.rpartition("/")[2] for use in uses if use.finished
-    }:
-        return ReviewOutcome.FAILED
-    return ReviewOutcome.WITH_ISSUES if any(use.unwatched for use in uses) else ReviewOutcome.SUCCESSFUL
+
+    def current(use: Use) -> Use:
+        if (known := deployments.get(use.promotion_uid)) is None:
+            return use
+        return use.with_fields(
+            rollback=known.action is Action.ROLLBACK,
+            finished=use.finished or known.phase is Phase.SUCCEEDED,
+            unhealthy=use.unhealthy or known.failed_later,
+        )
+
+    uses = [current(use) for use in change.status.used_by]
+    finished = {use.environment.rpartition("/")[2] for use in uses if use.finished}
+    return outcome_of_uses(uses, is_complete=not uses or finished.issuperset(change.spec.environments))
 
 
 def _last_report(change: ChangeRequest, record: TicketRecord) -> Report:
@@ -211,6 +213,6 @@ def _last_report(change: ChangeRequest, record: TicketRecord) -> Report:
         condition = find(status.conditions, reasons.APPROVED)
         text = f"The change has ended as {status.phase}. {condition.message if condition else ''}".strip()
         if status.phase is ChangePhase.CLOSED:
-            outcome = status.review[-1].outcome if status.review else ReviewOutcome.SUCCESSFUL
+            outcome = status.outcome or (status.review[-1].outcome if status.review else ReviewOutcome.SUCCESSFUL)
             return Report(record.key, FINISHED, text, attaches_record=True, step=Step.CLOSE, outcome=outcome)
     return Report(record.key, FINISHED, text, step=None if keeps else Step.CANCEL)

@@ -242,6 +242,7 @@ def change_entries(change: ChangeRequest) -> Iterator[AuditEntry]:
             "phase": status.phase.value,
             "reason": approved.reason if approved else None,
             "message": approved.message if approved else None,
+            "outcome": status.outcome.value if status.outcome else None,
             "usedBy": _dumped(status.used_by),
         }
         yield AuditEntry(AuditAction.FINISHED, subject, key=_end(change), facts=_without_empty_values(facts))

@@ -179,6 +179,7 @@ def change_approvals_for_target(
 
 def reviews(change: ChangeRequest, release: Release | None) -> Ballot[Review]:
     """Post-implementation reviews of a change, open to anyone who was not involved in it."""
+    outdated = max((use.earlier_reviews or 0 for use in change.status.used_by), default=0)
     return Ballot(
         entries=change.status.review,
         needs=(),
@@ -186,6 +187,7 @@ def reviews(change: ChangeRequest, release: Release | None) -> Ballot[Review]:
         plan_digest=None,
         barred=barred_from_reviewing(change, release),
         authority=Authority(namespace=change.metadata.namespace),
+        void=dict.fromkeys(range(outdated), "reviewed it before it was last used"),
     )
 
 

@@ -147,6 +147,7 @@ def change_status(
             observed_generation=generation,
             conditions=conditions,
             phase=verdict.phase,
+            outcome=verdict.outcome or change.status.outcome,
             subject=change_subject(change),
             observed_reviews=first_seen(change.status.review, change.status.observed_reviews, now),
             risk=risk if change.status.plans and is_risk_known else None,

@@ -13,7 +13,7 @@ from lockflight.api.change_records import Bypass, Review, ReviewOutcome
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount, find, parse_duration
 from lockflight.api.environment_rules import RATIFICATION, REVIEW, AccessLevel, Debt, TemporaryAccess
-from lockflight.api.promotion import Action, Outcome, Phase, Promotion
+from lockflight.api.promotion import Action, Outcome, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
 from lockflight.policy.access.grants import Grant, rbac_subject
 from lockflight.policy.access.rbac import RbacSubject
@@ -73,7 +73,7 @@ def refuse_emergency(change: ChangeRequest, environment: str, rule: EmergencyTer
 
 def may_skip_metrics(rule: EmergencyTerms) -> bool:
     """Return whether an emergency may do without metrics. A rule that waives the soak, with its metrics, does, too."""
-    return Bypass.SOAK in rule.bypass
+    return not rule.bypass.isdisjoint((Bypass.METRICS, Bypass.SOAK))
 
 
 def check_emergency(
@@ -197,9 +197,16 @@ def new_debts(
     )
     return (
         *skipped,
-        Debt(gate=RATIFICATION, since=at, due_by=at + rule.ratify_within),
+        Debt(gate=RATIFICATION, since=at, due_by=at + rule.ratify_within, approvals=rule.ratify or None),
         Debt(gate=REVIEW, since=at, due_by=at + rule.review_within),
     )
+
+
+def metrics_debt(change: ChangeRequest, environment: str, message: str, at: datetime) -> Debt:
+    """Return the debt for metrics that a running emergency skips. It gets as much time as the review did."""
+    periods = (debt.due_by - debt.since for debt in change.status.debts if debt.gate == REVIEW)
+    due_by = at + next(periods, parse_duration(DEFAULT_REVIEW_WITHIN))
+    return Debt(gate=Bypass.METRICS.value, environment=environment, skipped=message[:1024], since=at, due_by=due_by)
 
 
 def add_debts(existing: Sequence[Debt], new: Iterable[Debt]) -> tuple[Debt, ...]:
@@ -253,13 +260,18 @@ def ratification_state(
     Approvals in the ratifying roles count, except by those who approved the emergency itself. They do not expire.
     """
     rule = merge_emergency_terms(rules)
-    if rule is None or not rule.ratify:
+    needs = _ratifying_roles(change, rule)
+    if not needs:
         return None
-    approvers = dict.fromkeys(emergency_approvers(change, rule.approvals), APPROVER)
-    ballot = replace(
-        approvals, needs=rule.ratify, barred={**approvers, **approvals.barred}, valid_for=None, closes=None
-    )
+    approvers = dict.fromkeys(emergency_approvers(change, rule.approvals if rule else ()), APPROVER)
+    ballot = replace(approvals, needs=needs, barred={**approvers, **approvals.barred}, valid_for=None, closes=None)
     return Ratification(ballot.count(rights))
+
+
+def _ratifying_roles(change: ChangeRequest, rule: EmergencyTerms | None) -> Sequence[RoleCount]:
+    """Those of the current rules, or else those at the first use: removing the rules must not strand a debt."""
+    recorded = (debt.approvals for debt in change.status.debts if debt.approvals)
+    return rule.ratify if rule and rule.ratify else next(recorded, ())
 
 
 def owes_ratification(change: ChangeRequest) -> bool:
@@ -331,7 +343,7 @@ def settle_debts(
     """
     reviewed, _ = reviews(change, release).evaluate_entries(AssumedRights(persons=persons))
     review, rule = (reviewed[-1] if reviewed else None), merge_emergency_terms(rules)
-    roles = {need.role for need in rule.ratify} if rule else set()
+    roles = {need.role for need in _ratifying_roles(change, rule)}
 
     def settled_by(row: Debt) -> str | None:
         if row.gate == REVIEW:
@@ -401,11 +413,21 @@ def passed_since(row: Debt, newer: Promotion | None) -> str | None:
     gate = Bypass.ORDER if row.gate == Bypass.SIGN_OFFS else row.gate
     if newer is None or newer.status.deployed_at is None or newer.status.deployed_at <= row.since:
         return None
+    if gate == Bypass.METRICS:
+        return f"replaced by {newer.spec.release_ref.name}, which was measured" if _was_measured(newer) else None
     if not any(
         g.name == gate and g.outcome is Outcome.PASSED and g.reason != reasons.BYPASSED for g in newer.status.gates
     ):
         return None
     return f"replaced by {newer.spec.release_ref.name}, which passed {gate}"
+
+
+def _was_measured(promotion: Promotion) -> bool:
+    """Whether it had verifications by metrics or canaries, and skipped none of them, in any cluster."""
+    parts: Sequence[PromotionStatus | WaveStatus] = (promotion.status, *promotion.status.waves)
+    results = [check.state == "Passed" for part in parts for check in part.verification if check.analysis]
+    results += [not canary.skipped for part in parts for canary in part.canaries or ()]
+    return bool(results) and all(results)
 
 
 def open_debts(change: ChangeRequest) -> tuple[Debt, ...]:

@@ -12,6 +12,7 @@ from lockflight.api.ballots import (
     MAX_MESSAGE,
     MissingStatement,
 )
+from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ENDED, ChangePhase, ChangeRequest, ChangeRequestStatus, Use
 from lockflight.api.common import ChangeType, RoleCount, find
 from lockflight.api.environment_rules import REVIEW
@@ -105,6 +106,8 @@ class ChangeState:
     approved: bool | None = field(default=None, kw_only=True)
     awaits_approval: bool = field(default=False, kw_only=True)
     """Whether nothing but approvals is missing, so that people are asked."""
+    outcome: ReviewOutcome | None = field(default=None, kw_only=True)
+    """How it went, when it is closed."""
 
 
 def change_state(
@@ -360,13 +363,31 @@ def _used(
     setbacks = "; ".join((*_setbacks(uses), *_doubts(change, uses)))
     if is_over and not remaining and not setbacks and change.spec.type is ChangeType.STANDARD:
         # A successful standard change needs no review.
-        return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, "the standard change succeeded", approved=True)
+        message = "the standard change succeeded"
+        return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=True, outcome=ReviewOutcome.SUCCESSFUL)
     outcome = f"never succeeded in {', '.join(remaining)}" if remaining else "implemented"
     if setbacks:
         outcome = f"{setbacks}; {outcome}" if remaining else setbacks
+    cover = ""
     if until is not None and not is_over:
-        outcome += f"; covers a rollback until {local_or_utc(until, zone_name)}, or until it is reviewed"
-    return _in_review(change, release, until if not is_over else None, outcome, now, persons)
+        cover = f"; covers a rollback until {local_or_utc(until, zone_name)}, or until it is reviewed"
+    state = _in_review(change, release, until if not is_over else None, outcome + cover, now, persons)
+    actual = outcome_of_uses(uses, is_complete=not remaining)
+    if state.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:
+        return replace(state, message=f"closed as {actual} ({outcome}), although {state.message}", outcome=actual)
+    return state
+
+
+def outcome_of_uses(uses: Sequence[Use], *, is_complete: bool) -> ReviewOutcome:
+    """How a change went, whatever people say. ``is_complete``: it has succeeded in all its environments."""
+    # Where nothing else was deployed, the rollback is what the change is for.
+    deployed = {use.environment for use in uses if not use.rollback}
+    back_outs = [use for use in uses if use.rollback and use.environment in deployed]
+    if any(use.finished for use in back_outs):
+        return ReviewOutcome.BACKED_OUT
+    if back_outs or not is_complete or any(use.failed_later for use in uses):
+        return ReviewOutcome.FAILED
+    return ReviewOutcome.WITH_ISSUES if any(use.unwatched for use in uses) else ReviewOutcome.SUCCESSFUL
 
 
 def _setbacks(uses: Sequence[Use]) -> Iterator[str]:
@@ -438,7 +459,7 @@ def _in_review(
         return ChangeState(ChangePhase.REVIEW, reasons.REVIEW_OUTSTANDING, message, until, approved=approved)
     if review is not None:
         message = f"reviewed by {review.by} ({review.role}) as {review.outcome}: {review.summary}"
-        return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=approved)
+        return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=approved, outcome=review.outcome)
     not_counted = f"; not counted: {', '.join(ignored)}" if ignored else ""
     message = (
         f"{outcome}; needs a review: {review_command(change.metadata.namespace, change.metadata.name)}"

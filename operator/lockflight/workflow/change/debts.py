@@ -29,6 +29,7 @@ from lockflight.policy.upstream import check_environment
 from lockflight.workflow.change.authorized import hypothetical_promotion
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.status import write_status
 
 
 async def settle_debts(
@@ -57,6 +58,15 @@ async def settle_debts(
     )
 
 
+async def owe_metrics(deps: Deps, promotion: Promotion, message: str) -> None:
+    """Add the debt to the promotion's emergency, before it skips metrics. Can be repeated. Raises PortError."""
+    change = await deps.hub.get("ChangeRequest", promotion.metadata.namespace, promotion.status.change or "")
+    if isinstance(change, ChangeRequest):
+        debt = emergency.metrics_debt(change, promotion.spec.environment_ref.name, message, deps.clock.now())
+        status = change.status.with_fields(debts=emergency.add_debts(change.status.debts, [debt]))
+        await write_status(deps, change, status, guarded=True)
+
+
 async def _debts_with_open_gates(
     deps: Deps, change: ChangeRequest, now: datetime
 ) -> tuple[dict[Key, str], datetime | None]:
@@ -73,7 +83,7 @@ async def _debts_with_open_gates(
     for row in rows:
         environment = row.environment or ""
         verdict, passed_at = _evaluate_debt(row, snapshots[environment], now), passed_since(row, newer[environment])
-        if passed_at is not None and verdict is not None:
+        if passed_at is not None and (verdict is not None or row.gate == Bypass.METRICS):
             messages[row.key] = passed_at
         elif verdict is not None and verdict.open:
             messages[row.key] = f"{row.gate}: {verdict.message}" if verdict.message else f"{row.gate} is open"

@@ -24,6 +24,7 @@ from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
+from lockflight.workflow.change.debts import owe_metrics
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.rule_objects import ask_rights
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run
@@ -118,6 +119,7 @@ async def _advance(run: PlannedRun, canary: CanaryStatus, live: Objects, held_ba
     if decision is not None and decision.result == "Failed":
         return _failure(canary, f"was aborted by {decision.by}", decision.comment or "")
     if decision is not None and decision.skip:
+        await owe_metrics(run.deps, run.promotion, f"{decision.by} skipped the analysis of {canary.name}")
         # The intent is written before the next round acts on it.
         _note(run, canary.with_fields(skipped=True, skipped_by=decision.by))
     elif decision is not None:

@@ -31,6 +31,7 @@ from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.operator import Severity
 from lockflight.workflow.analysis.measure import measure_all, next_measurement
+from lockflight.workflow.change.debts import owe_metrics
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.snapshot import candidate_changes
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run
@@ -110,12 +111,14 @@ async def keep_measuring(deps: Deps, promotion: Promotion) -> datetime | None:
     analyses = [each.analysis for each in before if each.analysis is not None and each.state == "Running"]
     measured = {each.name: each for each in await measure_all(deps, promotion.metadata.namespace, analyses)}
     now = deps.clock.now()
-    is_blind = any(each.blind_since or each.state is AnalysisState.INCONCLUSIVE for each in measured.values())
-    emergency = is_blind and any(map(is_emergency, candidate_changes(deps, promotion)))
+    permit = promotion.status.authorization
+    emergency = permit is not None and bool(permit.may_skip_metrics)
     verification = tuple(
         _with_analysis(each, measured[each.name], now, emergency=emergency) if each.name in measured else each
         for each in before
     )
+    for check in (each for each in verification if each.name in measured and each.state == "Ignored"):
+        await owe_metrics(deps, promotion, f"verification {check.name} was {check.message}")
     status = promotion.status.with_fields(verification=verification)
     states = {each.state: each for each in verification}
     if "Failed" not in states and (unknown := states.get("Canceled")):
@@ -174,13 +177,17 @@ async def _is_aborted_by_freeze(deps: Deps, promotion: Promotion) -> bool:
 
 
 def _urgent_promotion(deps: Deps, promotion: Promotion) -> Promotion | None:
-    """A rollback or an emergency that waits for nothing but the end of this promotion."""
+    """A rollback or an approved emergency that waits for nothing but the end of this promotion."""
     for peer in deps.store.others_into_target(promotion).open:
         closed = [gate.reason for gate in peer.status.gates if gate.outcome not in _OPEN]
-        if (
-            closed == [reasons.TARGET_BUSY]
-            and not peer.spec.abort
-            and (peer.spec.action is Action.ROLLBACK or any(map(is_emergency, candidate_changes(deps, peer))))
+        if closed != [reasons.TARGET_BUSY] or peer.spec.abort:
+            continue
+        # Where no change is required, nobody has approved the emergency that names the release.
+        is_approved = any(
+            gate.name == reasons.CHANGE_CONTROL and gate.outcome is Outcome.PASSED for gate in peer.status.gates
+        )
+        if peer.spec.action is Action.ROLLBACK or (
+            is_approved and any(map(is_emergency, candidate_changes(deps, peer)))
         ):
             return peer
     return None
