@@ -22,6 +22,7 @@ from lockflight.cli.options import application_argument, complete_changes, confi
 from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.stack_objects import readable_objects
 from lockflight.insight.decisions import accept_drift_spec, revert_drift_spec
+from lockflight.insight.views.drift import without_listed_drift
 from lockflight.policy.changes.unauthorized import record_name
 from lockflight.policy.terms.commands import close_guard_command
 
@@ -48,7 +49,8 @@ def show(app: App, *, environment: str, application: str | None) -> None:
         output.show_data(app, [row.dump() for row in rows])
         return
     if not rows:
-        output.line(f"no drift in {environment}: the compared fields (spec.drift) match what was last promoted")
+        for text in without_listed_drift(current):
+            output.line(text)
         return
     table = [line for row in rows for line in _drift_lines(current, row)]
     output.show_table(output.Table(("application", "object", "field", "what", "field manager"), tuple(table)))

@@ -230,7 +230,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
 
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
     output.heading(promotion_view.title(current))
-    for text in (*promotion_view.summary(current), *describe_tools(current)):
+    for text in (*promotion_view.summary(current, _environment_of(app, current)), *describe_tools(current)):
         output.line(text, 2)
     if current.status.phase is Phase.AWAITING_SIGN_OFF:
         role = promotion_view.role_to_sign_off(current)
@@ -256,6 +256,12 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
     _show_section("Later environments will reject this release", _path_ahead(app, current))
     if not (current.status.phase and current.status.phase.final):
         note_missing_operator(app, root)
+
+
+def _environment_of(app: App, promotion: Promotion) -> Environment | None:
+    with suppress(NotFoundError, ForbiddenError):
+        return get(app, Environment, promotion.spec.environment_ref.name)
+    return None
 
 
 def _path_ahead(app: App, promotion: Promotion) -> list[str]:

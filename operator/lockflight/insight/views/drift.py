@@ -4,9 +4,11 @@ from collections.abc import Iterable
 from datetime import tzinfo
 from typing import Final
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
-from lockflight.api.environment_rules import DriftState, DriftStatus
+from lockflight.api.environment_rules import DriftMode, DriftState, DriftStatus
 from lockflight.insight.views.wording import when
 
 FINDING_HEADERS: Final = ("object", "difference", "changed by", "detected", "resolved")
@@ -16,6 +18,35 @@ def drift_in(environment: Environment, application: str | None = None) -> tuple[
     """The targets that have drifted, in all clusters; only those of ``application`` if it is given."""
     drifted = (row for row in environment.status.drift if row.state is DriftState.DRIFTED)
     return tuple(row for row in drifted if application in (None, row.application))
+
+
+def without_listed_drift(environment: Environment) -> list[str]:
+    """What is known if the status lists no drift. That need not mean that anything was compared."""
+    name, conditions = environment.metadata.name, environment.status.conditions
+    live = find(conditions, reasons.LIVE_OBJECTS_MATCH)
+    if live is not None and live.status == "False":
+        lines = [f"{name} differs from what was applied: {live.message}"]
+    elif live is not None and live.status == "Unknown":
+        lines = [f"not everything in {name} could be compared: {live.message}"]
+    else:
+        lines = []
+    if not _detects_drift(environment):
+        return [*lines, f"drift is not detected in {name}, because spec.drift.mode is Off: set it to Detect"]
+    if lines:
+        return [*lines, "the next drift check (spec.drift.interval) lists the fields"]
+    return [
+        f"no drift is known in {name}: at the last check, the compared fields (spec.drift) were found to match what "
+        "was last promoted; a change shows up within spec.drift.interval"
+    ]
+
+
+def _detects_drift(environment: Environment) -> bool:
+    """The operator's condition knows the baseline, too. It is missing where the mode has always been Off."""
+    drifted = find(environment.status.conditions, reasons.DRIFTED)
+    if drifted is not None:
+        return drifted.reason != reasons.NOT_APPLICABLE
+    mode = environment.spec.drift.mode if environment.spec.drift else None
+    return environment.spec.tier is Tier.PRODUCTION if mode is None else mode is not DriftMode.OFF
 
 
 def drift_lines(drift: DriftStatus) -> list[str]:

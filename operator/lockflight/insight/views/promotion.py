@@ -7,10 +7,16 @@ from datetime import tzinfo
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
+from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.common import find
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.insight.views.board import running_version
 from lockflight.insight.views.wording import when
+from lockflight.policy.analysis.measuring import describe_analysis
+from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.coverage import describe_versions
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.approvals.failures import describe_replacement, replaced_results
@@ -29,7 +35,35 @@ _ALLOW = (
     f"{_AGAIN}; or change the chart's values and {_ANOTHER_VERSION} --values FILE"
 )
 
+_BIND = (
+    "the platform team labels the target namespace and gives the deployer its rights: the chart lockflight-stack does "
+    "both"
+)
+_CORRECT_TOOL = "the platform team corrects Argo CD or Flux as the message says; lockflight doctor checks both"
+
 _BY_REASON = {
+    **dict.fromkeys(
+        (
+            reasons.NAMESPACE_MISSING,
+            reasons.NAMESPACE_TERMINATING,
+            reasons.NAMESPACE_NOT_BOUND,
+            reasons.NAMESPACE_BOUND_ELSEWHERE,
+            reasons.DEPLOYER_LACKS_PERMISSIONS,
+        ),
+        _BIND,
+    ),
+    **dict.fromkeys(
+        (
+            reasons.TOOL_NOT_INSTALLED,
+            reasons.TOOL_TOO_OLD,
+            reasons.TOOL_UNREADABLE,
+            reasons.TOOL_SUSPENDED,
+            reasons.TOOL_OBJECT_MISSING,
+            reasons.TOOL_OBJECT_WITHOUT_CONSENT,
+            reasons.TOOL_OBJECT_INVALID,
+        ),
+        _CORRECT_TOOL,
+    ),
     reasons.CLUSTER_NOT_READY: "wait: it continues automatically when the cluster is back; if that takes long, tell "
     "the platform team",
     reasons.CLUSTER_MISSING: "the platform team connects the cluster, or corrects its name: kubectl -n {stack} edit "
@@ -94,8 +128,7 @@ _BY_REASON = {
 }
 
 _BY_GATE = {
-    reasons.BINDING: "the platform team labels the target namespace and gives the deployer its rights: "
-    "the chart lockflight-stack does both",
+    reasons.BINDING: f"correct what the message names; if that is the chart or its values, {_ANOTHER_VERSION}",
     reasons.RULES: "the platform team corrects the environment: kubectl -n {stack} describe lfenv {environment}",
     reasons.ORDER: "promote it upstream first, including sign-offs: lockflight -n {stack} board",
     reasons.SOAK: "wait: it has to run upstream without interruption for the required time",
@@ -254,15 +287,53 @@ def sorted_gates(gates: Sequence[GateStatus]) -> list[GateStatus]:
 
 def title(promotion: Promotion) -> str:
     """Name and phase."""
-    return f"{promotion.metadata.name}: {(promotion.status.phase or Phase.WAITING).value}"
+    phase = promotion.status.phase or Phase.WAITING
+    is_outdated = phase is Phase.SUCCEEDED and failed_watch(promotion) is not None
+    return f"{promotion.metadata.name}: {'Failed its watch period' if is_outdated else phase.value}"
 
 
-def summary(promotion: Promotion) -> Iterator[str]:
-    """The release, the environment, and the phase of a promotion."""
+def runs_instead(promotion: Promotion, environment: Environment | None) -> str | None:
+    """What runs now, if what the promotion has deployed was replaced or removed since; else None."""
+    status = promotion.status
+    has_ended = status.phase is not None and status.phase.final and status.finished_at is not None
+    if environment is None or not has_ended or status.execution is None or promotion.spec.action is Action.REMOVE:
+        return None
+    name = environment.metadata.name
+    targets = [each for each in environment.status.targets if each.application == status.application]
+    if not targets:
+        # The environment follows a moment after a first deployment, so this is no proof of a removal.
+        return f"{name} lists no release of {status.application} now" if status.verified_at else None
+    is_replaced = any(
+        each.components
+        or (each.promotion_uid != promotion.metadata.uid and each.deployed_at >= status.execution.started_at)
+        for each in targets
+    )
+    if not is_replaced:
+        return None
+    described = (
+        f"{running_version(each) if each.components else each.release} runs in {cluster_of(each.namespace) or name}"
+        for each in targets
+    )
+    return f"now {', '.join(described)}"
+
+
+def _describe_watch(watch: WatchStatus) -> str:
+    """The result. Its message announces a rollback, which is no news anymore once that is created."""
+    if watch.rollback is None:
+        return watch.message
+    failed = "; ".join(describe_analysis(each) for each in watch.analyses if each.state is AnalysisState.FAILED)
+    return f"{failed}; promotion {watch.rollback} was created to roll back to {watch.rollback_to}"
+
+
+def summary(promotion: Promotion, environment: Environment | None = None) -> Iterator[str]:
+    """The release, the environment, and the phase of a promotion. With its ``environment``, also what runs now."""
     spec, status = promotion.spec, promotion.status
     phase = status.phase or Phase.WAITING
     preposition = "from" if spec.action is Action.REMOVE else "to"
     yield f"{spec.action.value} {spec.release_ref.name} {preposition} {spec.environment_ref.name}"
+    instead = runs_instead(promotion, environment)
+    if instead is not None:
+        yield instead
     change = change_of(promotion)
     if change:
         yield f"under change {change}"
@@ -271,10 +342,12 @@ def summary(promotion: Promotion) -> Iterator[str]:
     succeeded = find(status.conditions, reasons.SUCCEEDED)
     if succeeded is None:
         yield "the operator has not processed it yet"
+    elif instead is not None and phase is Phase.SUCCEEDED:
+        yield "it was deployed and verified at the time"
     elif succeeded.message:
-        yield succeeded.message
+        yield succeeded.message if instead is None else f"when it ended: {succeeded.message}"
     if status.watch is not None:
-        yield f"watch period {status.watch.state.value}: {status.watch.message}"
+        yield f"watch period {status.watch.state.value}: {_describe_watch(status.watch)}"
     replaced = [name for component in status.components for name in component.replaced]
     if replaced:
         yield f"deleted, to be created again because of immutable fields: {', '.join(replaced)}"

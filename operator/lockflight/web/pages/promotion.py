@@ -36,6 +36,9 @@ async def show(visit: Visit) -> web.Response:
     repeated = succeeded.message if succeeded and closed and succeeded.status == "Unknown" else None
     applied = list(applied_by_tools(promotion))
     environment = await visit.person.get(Environment, stack, promotion.spec.environment_ref.name) if applied else None
+    listed = (
+        each for each in objects.all(Environment, (stack,)) if each.metadata.name == promotion.spec.environment_ref.name
+    )
     deployer = environment.spec.deployer if environment else None
     cluster = cluster_of(promotion.status.plan.namespace) if promotion.status.plan else ""
     return visit.page(
@@ -48,7 +51,7 @@ async def show(visit: Visit) -> web.Response:
         change=_change(promotion, change),
         headline=headline(promotion, visit.now, visit.zone, [change] if change else ()),
         offered=offered.for_promotion(promotion),
-        summary=[line for line in view.summary(promotion) if line != repeated],
+        summary=[line for line in view.summary(promotion, next(listed, None)) if line != repeated],
         closed=[(each, gate_headline(each.gate, visit.now, visit.zone, change)) for each in closed],
         unjudged=[] if "all" in visit.request.query else view.waiting_for_cluster(promotion),
         open_gates=[gate for gate in gates if not gate.closed],

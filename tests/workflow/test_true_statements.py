@@ -1,0 +1,54 @@
+"""Commands say what is so now, and what they do not know."""
+
+import pytest
+
+from lockflight.api import reasons
+from lockflight.api.promotion import GateStatus, Outcome, Promotion
+from lockflight.insight.views.promotion import next_step
+from tests.unit.cli.fakes import FakeApi, environment, promotion, run
+from tests.workflow.terminal import type_in
+from tests.workflow.test_metrics import WATCH, MeasuredWorld
+
+
+async def test_why_says_what_runs_after_an_automatic_rollback():
+    world = MeasuredWorld()
+    name = await world.upgrade("integration", WATCH)
+    why = ["lockflight", "-n", "payments", "why", name]
+    assert "runs in payments-integration and is verified" in await type_in(world, why, "jo")
+    world.prometheus.report(0.2)
+    await world.minutes(2)
+    shown = await type_in(world, why, "jo")
+    assert shown.startswith(f"{name}: Failed its watch period")
+    assert "now payments-1.0.0 runs in integration" in shown
+    assert ("and is verified" in shown, "follows" in shown) == (False, False)
+
+
+def condition(kind, status, reason, message=""):
+    times = {"lastTransitionTime": "2026-11-24T10:00:00Z"}
+    return {"type": kind, "status": status, "reason": reason, "message": message, **times}
+
+
+@pytest.mark.parametrize(
+    ("tier", "conditions", "says"),
+    [
+        ("Integration", [], "drift is not detected in there"),
+        ("Production", [condition("Drifted", "False", "NotApplicable")], "drift is not detected in there"),
+        ("Production", [condition("LiveObjectsMatch", "False", "Changed", "image")], "differs from what was applied"),
+        ("Integration", [condition("Drifted", "False", "Unchanged")], "no drift is known in there: at the last check"),
+    ],
+)
+def test_drift_show_only_claims_what_was_compared(tier, conditions, says):
+    there = environment("there", tier, "2.3.1")
+    there["status"]["conditions"] = conditions
+    shown = run(FakeApi(there), "drift", "show", "--env", "there").stdout
+    assert (says in shown, "no drift" in shown) == (True, "no drift" in says)
+
+
+@pytest.mark.parametrize(
+    ("reason", "is_about_labels"),
+    [(reasons.UNSUPPORTED_BY_TOOL, False), (reasons.RENDER_FAILED, False), (reasons.NAMESPACE_NOT_BOUND, True)],
+)
+def test_the_advice_for_gate_binding_depends_on_the_reason(reason, is_about_labels):
+    gate = GateStatus(name=reasons.BINDING, outcome=Outcome.WAITING, reason=reason)
+    step = next_step(gate, Promotion.model_validate(promotion("2.4.0", "production")))
+    assert ("labels the target namespace" in step) == is_about_labels
