@@ -1985,6 +1985,13 @@ spec:
                     format: date-time
                     pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                     type: string
+                  cluster:
+                    description: 'Between two clusters: the one that is watched before the next starts. Absent after the
+                      last.'
+                    maxLength: 40
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
                   finishedAt:
                     description: When the result was known.
                     format: date-time

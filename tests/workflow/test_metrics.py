@@ -544,6 +544,9 @@ async def test_each_cluster_is_measured_on_its_own_server_and_a_failed_watch_rol
     promotion = await approved(world, "1.1.0", strategy="HelmRollback")
     assert versions(world) == {"eu": "1.1.0", "us": "1.0.0"}
     await world.minutes(3)
+    assert versions(world) == {"eu": "1.1.0", "us": "1.0.0"}
+    await world.advance(minutes=30)
+    await world.minutes(2)
     assert (await world.phase(promotion), versions(world)) == ("Succeeded", {"eu": "1.1.0", "us": "1.1.0"})
     measured = {(server.url, query) for server, query, _ in world.prometheus.asked if '"cluster"' not in query}
     assert measured == {(f"http://{name}.example", f'errors{{cluster="{name}"}}') for name in ("eu", "us")}

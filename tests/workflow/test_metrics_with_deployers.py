@@ -114,9 +114,16 @@ class DeployedWorld(MeasuredWorld):
 
     async def settle(self):
         await self._while_time_passes(super().settle())
+        await self._until_canaries_end()
 
     async def restart(self):
         await self._while_time_passes(super().restart())
+        await self._until_canaries_end()
+
+    async def _until_canaries_end(self):
+        while self.process.deps.executions.uids:
+            self.clock.advance(POLL_INTERVAL)
+            await self._while_time_passes(super().settle())
 
     async def environment(self, name, spec):
         if self.deployer and self.target(name) not in self.tools.flux:

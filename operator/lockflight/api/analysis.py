@@ -240,3 +240,6 @@ class WatchStatus(Schema):
         None, description="True until the Release and the change have a bad result. It cannot be deleted until then."
     )
     message: Annotated[str, Field(max_length=2048)] = Field("", description="The result so far, and what to do.")
+    cluster: Label | None = Field(
+        None, description="Between two clusters: the one that is watched before the next starts. Absent after the last."
+    )

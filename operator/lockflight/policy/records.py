@@ -141,6 +141,7 @@ def watch_entry(promotion: Promotion, watch: WatchStatus) -> AuditEntry:
     """The audit entry for the result of a watch period, or for a running one that has been blind for too long."""
     facts = _promotion_facts(promotion) | {"period": "Watch", **watch.dump()}
     key = f"watch/{'Blind' if watch.state is AnalysisState.RUNNING else watch.state}/{watch.remediation or ''}"
+    key += f"/{watch.cluster}" if watch.cluster else ""
     return AuditEntry(AuditAction.MEASURED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
 
 

@@ -324,10 +324,14 @@ def updated_passages(
         environment = environments.get(name)
         into_environment = [p for p in promotions if p.spec.environment_ref.name == name and _ran_in(p, environment)]
         row = current.get(name)
+        uid = environment.metadata.uid if environment else ""
         for promotion in sorted(
-            (p for p in into_environment if _deployed_release(p, release, digest)), key=execution_order
+            (p for p in into_environment if _is_of_release(p, release, digest)), key=execution_order
         ):
-            row = _with_deployment(row, promotion, environment.metadata.uid if environment else "")
+            if promotion.status.deployed_at is None:
+                row = _with_unhealthy_cluster(row, promotion, uid, digest)
+                continue
+            row = _with_deployment(row, promotion, uid)
             row = _with_withdrawal(row, promotion, release, (needs or {}).get(name), persons)
             row = row and _with_watch(row, promotion)
         if row is not None:
@@ -345,12 +349,21 @@ def _ran_in(promotion: Promotion, environment: Environment | None) -> bool:
     return execution is not None and (created is None or execution.started_at >= created)
 
 
-def _deployed_release(promotion: Promotion, release: Release, digest: str) -> bool:
-    return (
-        promotion.spec.release_ref.name == release.metadata.name
-        and promotion.status.release_digest == digest
-        and promotion.status.deployed_at is not None
+def _is_of_release(promotion: Promotion, release: Release, digest: str) -> bool:
+    return promotion.spec.release_ref.name == release.metadata.name and promotion.status.release_digest == digest
+
+
+def _with_unhealthy_cluster(passage: Passage | None, promotion: Promotion, uid: str, digest: str) -> Passage | None:
+    """The proof with a watch period that failed between two clusters, unless the release was deployed again since."""
+    watch = failed_watch(promotion)
+    deployed_at = max(filter(None, (wave.deployed_at for wave in promotion.status.waves)), default=None)
+    if watch is None or deployed_at is None or (passage is not None and passage.deployed_at > deployed_at):
+        return passage
+    name, promotion_uid = promotion.spec.environment_ref.name, promotion.metadata.uid
+    passage = passage or Passage(
+        name=name, environment_uid=uid, digest=digest, deployed_at=deployed_at, promotion_uid=promotion_uid
     )
+    return passage.with_fields(unhealthy=watch.message[:1024])
 
 
 def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Passage | None:

@@ -20,7 +20,8 @@ def previous_release(promotion: Promotion, peers: Iterable[Promotion], releases:
     """The name of the verified release that ran before, even if its promotion was deleted; None if there was none."""
     own, last = promotion.status.execution, _last_change(promotion, peers)
     name = last.spec.release_ref.name if last is not None and last.spec.action is not Action.REMOVE else None
-    if own is None or not any(each.previous_revision for each in promotion.status.components):
+    components = (*promotion.status.components, *(each for wave in promotion.status.waves for each in wave.components))
+    if own is None or not any(each.previous_revision for each in components):
         return name
     since = (last.status.verified_at or last.status.finished_at) if last is not None else None
     verified_since = [

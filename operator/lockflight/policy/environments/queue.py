@@ -65,15 +65,30 @@ def promotion_ahead(s: Snapshot, *, urgent: bool = False) -> Promotion | None:
     """The promotion that must run before this one: the one scheduled earlier or, if equal, created earlier.
 
     Only promotions that wait for nothing but time count. Otherwise a newer version could run first and turn an older,
-    approved one into a downgrade. An ``urgent`` one does not wait while another pauses between two clusters.
+    approved one into a downgrade. An ``urgent`` one does not wait while another pauses between two clusters. A
+    rollback does not wait for one that the calendar holds, either.
     """
-    own_place = _queue_order(s, s.promotion)
+    own_place, is_rollback = _queue_order(s, s.promotion), s.promotion.spec.action is Action.ROLLBACK
     earlier = [
         p
         for p in TargetPromotions.of(s.other_promotions).open
-        if _waits_only_for_time(p) and _queue_order(s, p) < own_place and not (urgent and is_between_clusters(p))
+        if _waits_only_for_time(p)
+        and _queue_order(s, p) < own_place
+        and not (urgent and _waits_for_next_cluster(p))
+        and not (is_rollback and _waits_for_calendar(p))
     ]
     return min(earlier, key=lambda p: _queue_order(s, p), default=None)
+
+
+def _waits_for_next_cluster(promotion: Promotion) -> bool:
+    """Whether some clusters have its release, even if an earlier promotion brought it there."""
+    pauses = any(gate.reason in (reasons.PAUSE_BETWEEN_CLUSTERS, reasons.MEASURING) for gate in promotion.status.gates)
+    return pauses or is_between_clusters(promotion)
+
+
+def _waits_for_calendar(promotion: Promotion) -> bool:
+    calendar_gates = (gate for gate in promotion.status.gates if gate.name in (reasons.FREEZE, reasons.CHANGE_WINDOW))
+    return any(gate.outcome not in _OPEN for gate in calendar_gates)
 
 
 def creation_order(promotion: Promotion) -> tuple[datetime, str]:

@@ -10,10 +10,12 @@ from typing import TypeVar
 
 from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
+from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.common import parse_duration
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
+from lockflight.policy.analysis.watch import is_watching
 from lockflight.policy.environments.revisions import newest_revision, revision_is_verified
 from lockflight.policy.environments.targets import revisions_from_status, target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
@@ -252,8 +254,22 @@ def _is_done(s: Snapshot, digest: str) -> bool:
         # A rollback restores the configuration of that time, a deployment brings the current one.
         and (r.plan == short_digest(digest) or s.promotion.spec.action is Action.ROLLBACK)
         and revision_is_verified(s, r)
+        and not _lacks_watch(s, r)
         for r in newest
     )
+
+
+def _lacks_watch(s: Snapshot, revision: Revision) -> bool:
+    """Whether the cluster would have to be watched before others follow, but has not passed and is not watched now."""
+    if s.effective is None or s.effective.spec.watch is None or s.promotion.spec.action is not Action.DEPLOY:
+        return False
+    promotion = TargetPromotions.of(s.other_promotions).by_uid.get(revision.promotion_uid)
+    if promotion is None or s.environment is None:
+        return True
+    watch, cluster = promotion.status.watch, s.environment.cluster
+    if watch is not None and watch.cluster in (None, cluster) and watch.state is not AnalysisState.CANCELED:
+        return not (watch.state is AnalysisState.PASSED or is_watching(watch))
+    return not any(wave.cluster == cluster and wave.watched_at for wave in promotion.status.waves)
 
 
 def _may_have_old_secrets(s: Snapshot, plan: Plan) -> bool:
@@ -318,20 +334,35 @@ def finish_wave(status: PromotionStatus, now: datetime) -> PromotionStatus:
 
 
 def turn_to_next_cluster(
-    status: PromotionStatus, environment: Environment | None, action: Action, now: datetime
+    status: PromotionStatus,
+    environment: Environment | None,
+    action: Action,
+    now: datetime,
+    watch: WatchStatus | None = None,
 ) -> PromotionStatus:
-    """The status while the promotion waits for the next cluster. A rollback and a removal do not pause."""
+    """The status while the promotion waits for the next cluster. A rollback and a removal do not pause.
+
+    ``watch`` is the watch period of the cluster that is done.
+    """
     following = next_wave(status)
     if following is None or status.plan is None:
         return status
     starts_at = now + (pause_between_clusters(environment) if action is Action.DEPLOY else timedelta())
+    starts_at = max(starts_at, watch.until) if watch is not None else starts_at
     return status.with_fields(
+        watch=watch,
         waves=tuple(w.with_fields(starts_at=starts_at) if w == following else w for w in status.waves),
         plan=status.plan.with_fields(namespace=address_of(following.cluster, namespace_in(status.plan.namespace))),
         components=(),
         verification=(),
         deployed_at=None,
     )
+
+
+def with_watch_result(waves: Iterable[WaveStatus], watch: WatchStatus) -> tuple[WaveStatus, ...]:
+    """The waves, which remember a passed watch period because that of the next cluster replaces it."""
+    passed_in = watch.cluster if watch.state is AnalysisState.PASSED else None
+    return tuple(w.with_fields(watched_at=watch.finished_at) if w.cluster == passed_in else w for w in waves)
 
 
 def end_waves(waves: Iterable[WaveStatus], *, taken_back: bool) -> tuple[WaveStatus, ...]:

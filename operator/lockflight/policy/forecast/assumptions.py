@@ -105,6 +105,11 @@ def _runs_upstream_again(s: Snapshot, verdict: Verdict, at: datetime, now: datet
     return replace(s, release=release)
 
 
+def _passes_watch(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot | None:
+    """Concurrency: the release is healthy in the cluster before."""
+    return replace(s, assumes_healthy_soak=True) if verdict.reason == reasons.MEASURING else None
+
+
 def _completed_passage(s: Snapshot, name: str, passage: Passage | None, at: datetime) -> Passage:
     digest = s.release.status.digest if s.release else None
     row = passage or Passage(
@@ -315,4 +320,5 @@ _ASSUMPTIONS: Final[Mapping[str, _Assumption]] = {
     reasons.RISK: _completes_change,
     reasons.ROLLBACK_PLAN: _completes_change,
     reasons.CHANGE_WINDOW: _gets_schedule,
+    reasons.CONCURRENCY: _passes_watch,
 }

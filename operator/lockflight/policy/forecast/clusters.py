@@ -3,7 +3,8 @@
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
-from lockflight.policy.environments.waves import clusters_after, pause_between_clusters
+from lockflight.policy.environments.pause import time_between_clusters
+from lockflight.policy.environments.waves import clusters_after
 from lockflight.policy.forecast.forecast import StartForecast, forecast_start
 from lockflight.policy.terms.verdicts import NamedVerdict
 
@@ -24,10 +25,10 @@ def forecast_further_clusters(first: StartForecast, start: datetime, takes: time
 
     As all gates are evaluated again before each cluster, a freeze that begins in between counts.
     """
-    s, end, starts = replace(first.assumed, other_clusters=()), start + takes, list[tuple[str, datetime]]()
+    s, end, starts = replace(first.assumed, other_clusters=(), waves=()), start + takes, list[tuple[str, datetime]]()
     others = [each.environment.cluster for each in first.assumed.other_clusters if each.environment is not None]
     for cluster in others or clusters_after(s.promotion):
-        earliest = end + pause_between_clusters(s.environment)
+        earliest = end + time_between_clusters(s)
         following = forecast_start(s, earliest, given_at=start, resolved_gates=first.resolved_gates, renew=False)
         if following.start is None:
             return FurtherClusters(tuple(starts), None, following.blocked)

@@ -18,11 +18,11 @@ from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.schedule import EntryKind, build_schedule
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
 from lockflight.policy.calendar.windows import FOREVER, Target, critical_freezes, freeze_selects
+from lockflight.policy.environments.pause import time_between_clusters
 from lockflight.policy.environments.queue import ExpectedDuration, expected_duration
 from lockflight.policy.environments.waves import (
     clusters_after,
     is_between_clusters,
-    pause_between_clusters,
     pause_ends_at,
     promotion_in,
 )
@@ -246,7 +246,7 @@ def _running_stage(
     current = promotion_in(s.environment, promotion) if s.environment is not None else promotion
     started_at = current.status.execution.started_at if current.status.execution else now
     end = max(now, started_at + takes.duration) if status.phase and status.phase.executing else now
-    end += len(clusters_after(promotion)) * (pause_between_clusters(s.environment) + takes.duration)
+    end += len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration)
     waits = (WaitingFor(who=_people_to_finish(s, status), what=status.waits_for or f"{name} to be passed"),)
     stage = PathStage(name, tier, started_at, started_at, end, takes, promotion=promotion, people=waits)
     row = find_passage(s, name)

@@ -186,6 +186,11 @@ def _used_up(inputs: GateInput, change: ChangeRequest, attempts: int) -> Verdict
             reasons.APPROVAL_USED,
             f"another promotion to {environment} already succeeded under change {name}: create another change",
         )
+    if not inputs.rollback and not inputs.removal and any(use.unhealthy for use in other_uses):
+        return denied(
+            reasons.APPROVAL_USED,
+            f"the release failed its watch period in {environment} under change {name}: create another change",
+        )
     if len(other_uses) >= attempts:
         return denied(
             reasons.ATTEMPTS_EXHAUSTED,

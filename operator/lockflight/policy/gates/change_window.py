@@ -7,6 +7,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, format_duration
 from lockflight.policy.calendar.times import InvalidTime, local_or_utc
 from lockflight.policy.calendar.windows import ChangeWindows, OpenWindow, windows_for, zone_name
+from lockflight.policy.environments.pause import time_until_last_cluster
 from lockflight.policy.environments.queue import canary_duration
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
@@ -82,9 +83,20 @@ def _evaluate(inputs: GateInput, change: ChangeRequest | None, now: datetime) ->
     if not periods:
         name = change.metadata.name if change else ""
         return not_applicable(f"change {name} has no schedule, and no change window lists type {kind}")
-    takes = canary_duration(inputs.snapshot)
-    if now + takes < min(ends):
-        return passed("; ".join(periods), retry_at=min(ends) - takes)
+    takes, further = canary_duration(inputs.snapshot), time_until_last_cluster(inputs.snapshot)
+    latest_start = min(ends) - takes
+    if schedule is not None and further:
+        # A further cluster can wait for another change window, but there is no other schedule.
+        latest_start = min(latest_start, schedule.end - further - takes)
+        if now + further + takes >= schedule.end:
+            return waiting(
+                reasons.WINDOW_TOO_SHORT,
+                f"its clusters take at least {format_duration(further + takes)} with the pauses between them, but the "
+                f"schedule ends {_local_time(inputs, schedule.end)}: extend the schedule",
+                schedule.end,
+            )
+    if now < latest_start:
+        return passed("; ".join(periods), retry_at=latest_start)
     is_schedule = schedule is not None and schedule.end == min(ends)
     return waiting(
         reasons.WINDOW_TOO_SHORT,

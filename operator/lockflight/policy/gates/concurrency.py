@@ -3,14 +3,16 @@
 from datetime import datetime
 
 from lockflight.api import reasons
+from lockflight.api.analysis import AnalysisState
 from lockflight.api.promotion import Action, Phase, Promotion
-from lockflight.policy.analysis.watch import cause_of_rollback
+from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.hotfix import counts_as_hotfix
+from lockflight.policy.environments.pause import next_cluster_starts_at, watch_before_next_cluster
 from lockflight.policy.environments.queue import promotion_ahead
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
 from lockflight.policy.environments.targets import execution_order
-from lockflight.policy.environments.waves import clusters_with_release, pause_ends_at
+from lockflight.policy.environments.waves import clusters_with_release
 from lockflight.policy.snapshot import GateInput, Snapshot, TargetPromotions, needs_release_and_environment
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
@@ -27,6 +29,9 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"promotion {fix.metadata.name} has changed {inputs.effective.name} since the watch period failed, so "
             "this rollback would undo that instead",
         )
+    bad_watch = _bad_watch(inputs)
+    if bad_watch is not None:
+        return bad_watch
     busy = next(
         (
             p
@@ -48,15 +53,9 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"promotion {later.metadata.name} has changed {inputs.effective.name} since this one began there, so "
             f"this one does not continue in {inputs.environment.cluster}",
         )
-    pause = pause_ends_at(s.promotion)
-    if pause is not None and pause > now:
-        done = ", ".join(clusters_with_release(s.promotion.status.waves))
-        return waiting(
-            reasons.PAUSE_BETWEEN_CLUSTERS,
-            f"{done} is done, and {inputs.environment.cluster} follows after a pause until {format_utc(pause)}: wait, "
-            f"or lockflight -n {s.stack} abort {s.promotion.metadata.name}",
-            pause,
-        )
+    pause = _pause(inputs, now)
+    if pause is not None:
+        return pause
     earlier = promotion_ahead(s, urgent=_is_urgent(s, now))
     if earlier is not None:
         return waiting(
@@ -73,6 +72,37 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             now + RECHECK_INTERVAL,
         )
     return passed("nothing else is being deployed here")
+
+
+def _bad_watch(inputs: GateInput) -> Verdict | None:
+    """Return a verdict if the release was not shown to be healthy in the cluster before."""
+    watch = watch_before_next_cluster(inputs.snapshot)
+    if watch is None or watch is not inputs.snapshot.promotion.status.watch:
+        return None
+    stopped = f"so {inputs.environment.cluster} does not follow"
+    if watch.state is AnalysisState.FAILED:
+        return denied(reasons.UNHEALTHY, f"the watch period in {watch.cluster} failed, {stopped}: {watch.message}")
+    permit = inputs.snapshot.promotion.status.authorization
+    if watch.state is AnalysisState.INCONCLUSIVE and not (permit and permit.may_skip_metrics):
+        message = f"the watch period in {watch.cluster} has no result, {stopped}: {watch.message}"
+        return denied(reasons.METRICS_UNAVAILABLE, message)
+    return None
+
+
+def _pause(inputs: GateInput, now: datetime) -> Verdict | None:
+    """Return a verdict while the pause after the cluster before lasts, or its watch period."""
+    s, watch = inputs.snapshot, watch_before_next_cluster(inputs.snapshot)
+    until = max(filter(None, (next_cluster_starts_at(s), watch.until if watch else None)), default=None)
+    done = ", ".join(clusters_with_release(s.waves or s.promotion.status.waves))
+    follows = f"{done} is done, and {inputs.environment.cluster} follows"
+    advice = f"wait, or lockflight -n {s.stack} abort {s.promotion.metadata.name}"
+    if until is not None and until > now:
+        if_healthy = ", if it stays healthy" if watch is not None else ""
+        message = f"{follows} after a pause until {format_utc(until)}{if_healthy}: {advice}"
+        return waiting(reasons.PAUSE_BETWEEN_CLUSTERS, message, until)
+    if watch is not None and is_watching(watch) and not s.assumes_healthy_soak:
+        return waiting(reasons.MEASURING, f"{follows} when the last measurements there are known: {advice}")
+    return None
 
 
 def _is_urgent(s: Snapshot, now: datetime) -> bool:

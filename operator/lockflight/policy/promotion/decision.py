@@ -87,6 +87,7 @@ class SignOffs:
 
 _ON_HOLD: Final = (reasons.FREEZE, reasons.HOLD)
 _UNKNOWN: Final = (reasons.RELEASE_MISSING, reasons.ENVIRONMENT_MISSING, reasons.CANNOT_EVALUATE)
+_WATCH_NOT_PASSED: Final = (reasons.UNHEALTHY, reasons.METRICS_UNAVAILABLE)
 _TOO_LATE: Final = (reasons.APPROVAL_EXPIRED, reasons.SCHEDULE_ENDED)
 
 
@@ -115,7 +116,9 @@ def decide(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Deci
 
 
 def _refused(denied: Sequence[NamedVerdict]) -> Finish:
-    """End as Expired if only the time has run out, or else as Rejected."""
+    """End as Failed after a bad watch period, as Expired if only the time has run out, or else as Rejected."""
+    if watch := next((v.verdict for v in denied if v.verdict.reason in _WATCH_NOT_PASSED), None):
+        return Finish(Phase.FAILED, watch.reason, watch.message)
     rejections = [v for v in denied if v.verdict.reason not in _TOO_LATE]
     main = (rejections or denied)[0]
     message = "; ".join(map(str, denied))

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, field, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -251,6 +251,20 @@ class Run:
         return current
 
 
+@dataclass(slots=True)
+class CanaryRounds:
+    """What one look at the canaries tells the next. If it is lost, the next one only checks more."""
+
+    next_at: datetime
+    """No look comes earlier, because the controller needs time to act on a patch."""
+    recheck_at: datetime
+    """When the gates and the pods are checked again."""
+    changed_at: datetime
+    """When a canary last moved, or somebody decided about it."""
+    held_back: dict[str, str] = field(default_factory=dict)
+    """By canary: why it may not be resumed now."""
+
+
 @dataclass(slots=True, kw_only=True)
 class PlannedRun(Run):
     """What is also needed to apply the plan."""
@@ -262,6 +276,10 @@ class PlannedRun(Run):
     """Whether somebody may have added fields to the live objects."""
     applied: dict[str, Sequence[Mapping[str, Any]]] = field(default_factory=dict)
     """By component: the objects that Helm applied, to compare them with the cluster."""
+    canary_rounds: CanaryRounds | None = None
+    """Set while it waits for canaries."""
+    revisions_are_old: bool = False
+    """Whether it has paused since it read ``revisions``."""
 
     def shown(self, message: str) -> str:
         """The message without values from Secrets, which Helm and the API server often quote."""

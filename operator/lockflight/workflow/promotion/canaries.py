@@ -27,12 +27,15 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.change.debts import owe_metrics
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.rule_objects import ask_rights
-from lockflight.workflow.helm.run import Failure, PlannedRun, Run
+from lockflight.workflow.helm.run import CanaryRounds, Failure, PlannedRun, Run
+from lockflight.workflow.promotion.external import Pause
 from lockflight.workflow.promotion.phases import permission_revoked
 from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.runtime.status import truncate
 
 POLL_INTERVAL: Final = timedelta(seconds=3)
+HELD_POLL_INTERVAL: Final = timedelta(seconds=20)
+"""For canaries that have waited for people for a while. A decision leads to a pass of its own."""
 RECHECK_INTERVAL: Final = timedelta(minutes=1)
 """How often the gates and the pods are checked while a canary runs."""
 _CALENDAR_GATES: Final = (reasons.FREEZE, reasons.CHANGE_WINDOW)
@@ -66,36 +69,48 @@ def _manifests(run: PlannedRun) -> Sequence[Manifest]:
     return [obj for each in approved for obj in each.planned if is_canary(obj)]
 
 
-async def follow(run: PlannedRun, applied: int) -> Failure | None:
-    """Wait until the canaries of the first ``applied`` components are complete. Raises PortError."""
+async def follow(run: PlannedRun, applied: int) -> Failure | Pause | None:
+    """Look at the canaries of the first ``applied`` components. Returns None if all are complete. Raises PortError."""
     components = {component.name for component in run.planned.plan.components[:applied]}
     names = [canary.name for canary in run.status.canaries or () if canary.component in components]
-    recheck_at, held_back = run.deps.clock.now(), dict[str, str]()
-    while names:
-        if run.running.aborted.is_set():
-            return Failure(f"{run.running.abort_message} during the canary", aborted=True)
-        before, now = _current(run, names), run.deps.clock.now()
-        live = await _read(run, before)
-        rechecks = now >= recheck_at
-        if rechecks:
-            recheck_at, held_back = now + RECHECK_INTERVAL, {}
-        for canary in before:
-            if failure := await _advance(run, canary, live, held_back):
-                return failure
-        after = _current(run, names)
-        has_moved = [(c.state, c.step) for c in before] != [(c.state, c.step) for c in after]
-        if (rechecks or has_moved) and (failure := await _check_images(run, live)):
+    if not names:
+        return None
+    if run.running.aborted.is_set():
+        return Failure(f"{run.running.abort_message} during the canary", aborted=True)
+    now = run.deps.clock.now()
+    rounds = run.canary_rounds or CanaryRounds(next_at=now, recheck_at=now, changed_at=now)
+    if now < rounds.next_at:
+        return Pause(rounds.next_at)
+    result = await _look(run, names, rounds, now)
+    run.canary_rounds = rounds if isinstance(result, Pause) else None
+    return result
+
+
+async def _look(run: PlannedRun, names: Sequence[str], rounds: CanaryRounds, now: datetime) -> Failure | Pause | None:
+    before = _current(run, names)
+    live = await _read(run, before)
+    rechecks = now >= rounds.recheck_at
+    if rechecks:
+        rounds.recheck_at, rounds.held_back = now + RECHECK_INTERVAL, {}
+    for canary in before:
+        if failure := await _advance(run, canary, live, rounds.held_back):
             return failure
-        unfinished = [canary for canary in after if canary.state is not CanaryState.COMPLETED]
-        if unfinished or has_moved:
-            await _show(run, unfinished)
-        if not unfinished:
-            break
-        if rechecks and (revoked := await permission_revoked(run.deps, run.promotion)):
-            return Failure(f"during the canary: {revoked}", summary="A gate closed during the canary")
-        run.deps.deployment_slots.give_back(run.promotion.metadata.uid)
-        await run.deps.sleep_unless(run.running.aborted, POLL_INTERVAL)
-    return None
+    after = _current(run, names)
+    has_moved = [(c.state, c.step) for c in before] != [(c.state, c.step) for c in after]
+    if (rechecks or has_moved) and (failure := await _check_images(run, live)):
+        return failure
+    unfinished = [canary for canary in after if canary.state is not CanaryState.COMPLETED]
+    if unfinished or has_moved:
+        await _show(run, unfinished)
+    if not unfinished:
+        return None
+    if rechecks and (revoked := await permission_revoked(run.deps, run.promotion)):
+        return Failure(f"during the canary: {revoked}", summary="A gate closed during the canary")
+    if has_moved or any(following.open_decisions(_latest(run), canary).entries for canary in unfinished):
+        rounds.changed_at = now
+    rounds.next_at = now + POLL_INTERVAL
+    is_quiet = all(canary.state.is_held for canary in unfinished) and now >= rounds.changed_at + RECHECK_INTERVAL
+    return Pause(now + HELD_POLL_INTERVAL if is_quiet else rounds.next_at)
 
 
 async def _advance(run: PlannedRun, canary: CanaryStatus, live: Objects, held_back: dict[str, str]) -> Failure | None:

@@ -1,20 +1,22 @@
-"""Execute a promotion: apply the components in order and verify them. If anything fails, all of them are rolled
-back.
+"""Execute a promotion, in the stage that its status shows.
 
-After a crash, another process calls `execute` again. It continues from what is in Helm's storage.
+A stage ends in one of three ways: with a Failure, which is backed out; with a Pause, after which the promotion is
+reconciled again; or with nothing, when the promotion has ended. After a crash, another process calls `execute` again.
+It continues from the status and from what is in Helm's storage.
 """
 
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
+from enum import StrEnum
 from functools import partial
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import STACK_LABEL, parse_duration
 from lockflight.api.deployer import tool_in
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.release import Release
 from lockflight.policy.approvals.external import external_verifications_passed, failed_verification
 from lockflight.policy.environments.revisions import (
@@ -55,7 +57,7 @@ from lockflight.workflow.live.compare import compare_applied
 from lockflight.workflow.plans.rendering import comparable_objects
 from lockflight.workflow.promotion import canaries, external, metrics
 from lockflight.workflow.promotion.external import Pause
-from lockflight.workflow.promotion.monitor import begin_watch
+from lockflight.workflow.promotion.monitor import begin_watch, begin_watch_of_cluster
 from lockflight.workflow.promotion.phases import enter_phase, finished_status, permission_revoked
 from lockflight.workflow.promotion.remediate import remediate
 from lockflight.workflow.promotion.remove import remove
@@ -66,6 +68,42 @@ from lockflight.workflow.runtime.deps import Deps, RunningPromotion
 
 DEFAULT_TIMEOUT = "10m"
 
+_FIRST_INSTALLATION = 1
+
+
+class Stage(StrEnum):
+    """Where the execution of a promotion is."""
+
+    REMOVING = "Removing"
+    BACKING_OUT = "BackingOut"
+    APPLYING = "Applying"
+    """The components in order, with the external steps between them."""
+    FOLLOWING_CANARIES = "FollowingCanaries"
+    TESTING = "Testing"
+    """Helm tests and Jobs."""
+    MEASURING = "Measuring"
+    MEASURED = "Measured"
+    """The verifications by metrics have a result."""
+    REPORTED = "Reported"
+    """The external verifications have a result."""
+
+
+def stage_of(status: PromotionStatus) -> Stage:
+    """The stage of a promotion in phase Deploying or Verifying."""
+    if status.plan is not None and status.plan.removes:
+        return Stage.REMOVING
+    if status.execution is not None and status.execution.remediation is not None:
+        return Stage.BACKING_OUT
+    if status.phase is not Phase.VERIFYING:
+        deployed = {each.name for each in status.components if each.state == "Deployed"}
+        has_canary = any(each.component in deployed and not each.state.ended for each in status.canaries or ())
+        return Stage.FOLLOWING_CANARIES if has_canary else Stage.APPLYING
+    if failed_verification(status) is not None or external_verifications_passed(status):
+        return Stage.REPORTED
+    if metrics.has_analyses(status):
+        return Stage.MEASURING if metrics.is_measuring(status) else Stage.MEASURED
+    return Stage.TESTING
+
 
 async def execute(
     deps: Deps, gathered: Gathered, promotion: Promotion, running: RunningPromotion, *, resumed: bool
@@ -75,57 +113,105 @@ async def execute(
     Returns when to continue at the latest if others have to act in between, else None. Raises PortError if the
     cluster does not answer; the execution is resumed later then.
     """
-    run = _new_run(deps, gathered, promotion, running)
-    if promotion.spec.action is Action.REMOVE:
-        return await remove(run, gathered, is_bound=await _namespace_is_bound(run), resumed=resumed)
-    execution = promotion.status.execution
-    if execution is not None and execution.remediation is not None:
-        await remediate(run, None)
-        return None
-    if run.status.phase is Phase.VERIFYING and await _finish_external_verification(run, gathered.snapshot):
-        return None
-    if metrics.has_analyses(run.status) and run.release is not None and run.effective is not None:
-        # Everything is applied, so it does not matter anymore whether the plan has changed since.
-        result = metrics.measured_result(run, gathered.snapshot)
-        if isinstance(result, Failure):
-            await remediate(run, result)
-            return None
-        return result.until if result else await _finish(run, gathered.snapshot, run.release, run.effective)
-    if not isinstance(run, PlannedRun):
-        message = "aborted" if promotion.spec.abort else _why_it_cannot_continue(gathered.snapshot)
-        await remediate(run, Failure(message, promotion.spec.abort, "It could not be resumed after an interruption"))
-        return None
+    return await _advance(_new_run(deps, gathered, promotion, running), gathered, resumed=resumed)
+
+
+async def _advance(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | None:
+    result = await _run_stage(run, gathered, resumed=resumed)
+    if isinstance(result, Failure):
+        await remediate(run, result)
+    elif result is not None:
+        if isinstance(run, PlannedRun) and run.canary_rounds is not None:
+            # A canary is looked at every few seconds, which is too often to read and plan everything again.
+            run.running.continuation = partial(_continue, run, gathered)
+        return result.until
+    return None
+
+
+async def _continue(run: PlannedRun, gathered: Gathered, promotion: Promotion) -> datetime | None:
+    if promotion.status.execution != run.status.execution:
+        # Another operator has led meanwhile. The next pass reads everything again.
+        return run.deps.clock.now()
+    run.promotion, run.status, run.revisions_are_old = promotion, promotion.status, True
+    return await _advance(run, gathered, resumed=True)
+
+
+async def _run_stage(run: Run, gathered: Gathered, *, resumed: bool) -> Failure | Pause | None:
+    """Continue from the current stage for as long as nobody else has to act."""
     s = gathered.snapshot
-    targets = rollback_targets(s)
+    match stage_of(run.status):
+        case Stage.REMOVING:
+            return _pause(await remove(run, gathered, is_bound=await _namespace_is_bound(run), resumed=resumed))
+        case Stage.BACKING_OUT:
+            await remediate(run, None)
+            return None
+        case Stage.FOLLOWING_CANARIES if isinstance(run, PlannedRun):
+            return await _follow_canaries(run) or await _apply_and_test(run, gathered, resumed=resumed)
+        case Stage.APPLYING | Stage.TESTING if isinstance(run, PlannedRun):
+            return await _apply_and_test(run, gathered, resumed=resumed)
+        # From here on everything is applied, so it does not matter anymore whether the plan has changed since.
+        case Stage.MEASURING | Stage.MEASURED if run.release and run.effective:
+            return metrics.measured_result(run, s) or await _finish(run, s, run.release, run.effective)
+        case Stage.REPORTED if failed := failed_verification(run.status):
+            return Failure(f"verification {failed.name} failed: {failed.message}")
+        case Stage.REPORTED if run.release and run.effective:
+            failure = await canaries.check_images(run)
+            if failure is None:
+                await _complete(run, s, run.release, run.effective)
+            return failure
+        case _:
+            is_aborted = run.promotion.spec.abort
+            message = "aborted" if is_aborted else _why_it_cannot_continue(s)
+            return Failure(message, is_aborted, "It could not be resumed after an interruption")
+
+
+def _pause(until: datetime | None) -> Pause | None:
+    return Pause(until) if until is not None else None
+
+
+def _refused(run: Run, error: RefusedError) -> Failure:
+    """Trying again would not help."""
+    return Failure(run.shown(f"the API server refused a request: {error}"), summary="A request was refused")
+
+
+async def _follow_canaries(run: PlannedRun) -> Failure | Pause | None:
+    try:
+        return await canaries.follow(run, sum(each.state == "Deployed" for each in run.status.components))
+    except RefusedError as error:
+        return _refused(run, error)
+
+
+async def _apply_and_test(run: PlannedRun, gathered: Gathered, *, resumed: bool) -> Failure | Pause | None:
+    """Apply what Helm's storage does not show as deployed, run the tests that have not passed, and go on from there."""
+    s = gathered.snapshot
+    if run.revisions_are_old:
+        run.revisions = await run.history()
+        run.revisions, run.revisions_are_old = run.target_history.revisions, False
+    targets = rollback_targets(replace(s, revisions=run.revisions))
     await _note_artifacts(run, targets)
     await seal_intent(run, gathered, obsolete_helm_releases(s.revisions, run.release, s.releases_by_name))
     await canaries.expect(run, s, resumed=resumed)
     try:
-        stopped = await _apply_components(run, targets, resumed=resumed)
-        if isinstance(stopped, Pause):
-            return stopped.until
-        failure = stopped or await compare_applied(run) or await verify(run)
+        stopped = (
+            await _apply_components(run, targets, resumed=resumed) or await compare_applied(run) or await verify(run)
+        )
     except RefusedError as error:
-        # Trying again would not help.
-        failure = Failure(run.shown(f"the API server refused a request: {error}"), summary="A request was refused")
-    if failure is not None:
-        await remediate(run, failure)
-        return None
-    return await metrics.begin_measuring(run, s) or await _finish(run, s, run.release, run.effective)
+        return _refused(run, error)
+    return stopped or _pause(await metrics.begin_measuring(run, s)) or await _finish(run, s, run.release, run.effective)
 
 
-async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> datetime | None:
-    """Continue once our own verifications have passed in this cluster. Returns when to continue if others follow."""
+async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> Failure | Pause | None:
+    """Continue once our own verifications have passed in this cluster: with the next, with others, or to the end."""
     if failure := await canaries.check_images(run):
-        await remediate(run, failure)
-        return None
+        return failure
+    watch = None
     if next_wave(run.status) is not None:
         await _uninstall_removed_components(run, s, release)
-    until = await finish_cluster(run, s.environment) or await external.begin_verification(run)
-    if until is not None:
-        return until
-    await _complete(run, s, release, effective)
-    return None
+        watch = begin_watch_of_cluster(run, s, release, effective)
+    pause = _pause(await finish_cluster(run, s.environment, watch) or await external.begin_verification(run))
+    if pause is None:
+        await _complete(run, s, release, effective)
+    return pause
 
 
 def _new_run(deps: Deps, gathered: Gathered, promotion: Promotion, running: RunningPromotion) -> Run:
@@ -172,24 +258,6 @@ async def _namespace_is_bound(run: Run) -> bool:
     """Whether the target namespace still belongs to the stack."""
     namespace = await run.deps.target.namespace(run.namespace)
     return namespace is not None and namespace.labels.get(STACK_LABEL) == run.promotion.metadata.namespace
-
-
-async def _finish_external_verification(run: Run, s: Snapshot) -> bool:
-    """Complete or roll back if the external verifications are decided. Returns whether they are.
-
-    The plan may have changed since; that does not matter any more.
-    """
-    failed = failed_verification(run.status)
-    if failed is not None:
-        await remediate(run, Failure(f"verification {failed.name} failed: {failed.message}"))
-        return True
-    if run.release is None or run.effective is None or not external_verifications_passed(run.status):
-        return False
-    if failure := await canaries.check_images(run):
-        await remediate(run, failure)
-    else:
-        await _complete(run, s, run.release, run.effective)
-    return True
 
 
 def _why_it_cannot_continue(s: Snapshot) -> str:
@@ -294,13 +362,16 @@ async def _note_deployed(
         return None
     approval = run.planned.approved[component.name]
 
-    def compared(number: int) -> str | None:
+    def difference_from(number: int) -> str | None:
         # With secret values, all fields were compared before they were applied.
         approved = replace(approval.of(number), all_fields=not run.planned.stand_ins)
         return approved.find_difference(recorded.objects, namespace_in(run.namespace), revision)
 
-    difference = await asyncio.to_thread(compared, revision)
-    if difference is None or await asyncio.to_thread(compared, 1) is None:
+    difference = await asyncio.to_thread(difference_from, revision)
+    if difference is None:
+        return None
+    # Both renderings are approved, and Helm installs anew after a removal, although its numbers go on.
+    if await asyncio.to_thread(difference_from, _FIRST_INSTALLATION) is None:
         return None
     return Failure(f"component {component.name}: {difference}", summary=f"Component {component.name} is not as planned")
 

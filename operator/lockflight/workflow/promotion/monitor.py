@@ -1,7 +1,7 @@
 """Measure a release after it is verified: for its watch period, and for the soak that later environments require.
 
-The promotion has ended by then, or waits for sign-offs. It does not hold its target, and a rollback is a promotion of
-its own, which passes the gates like one that a person asked for.
+The promotion has ended by then, or waits for sign-offs or for its next cluster. It does not hold its target, and a
+rollback is a promotion of its own, which passes the gates like one that a person asked for.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,9 +9,10 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
 from lockflight.api.analysis import Analysis, AnalysisState, WatchStatus
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, parse_duration
+from lockflight.api.common import API_VERSION, format_duration, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion, PromotionStatus
 from lockflight.api.release import Passage, Release
@@ -26,7 +27,9 @@ from lockflight.policy.analysis.watch import (
     judge_watch,
     start_watch,
 )
+from lockflight.policy.environments.pause import time_between_clusters
 from lockflight.policy.environments.targets import execution_order
+from lockflight.policy.environments.waves import with_watch_result
 from lockflight.policy.promotion.after_watch import is_recorded, too_late, with_remediation
 from lockflight.policy.promotion.decision import Finish, Wait
 from lockflight.policy.records import blocked_rollback_entry, soak_entry, watch_entry
@@ -34,6 +37,7 @@ from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.analysis.measure import measure_all, next_measurement
+from lockflight.workflow.change.debts import owe_metrics
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.helm.run import Run
@@ -56,6 +60,19 @@ def begin_watch(run: Run, s: Snapshot, release: Release, effective: EffectiveEnv
     return start_watch(effective.spec.watch, deployed, run.deps.clock.now())
 
 
+def begin_watch_of_cluster(
+    run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment
+) -> WatchStatus | None:
+    """The watch period of a cluster that others follow. It lasts for as long as they wait. None if there is none."""
+    if effective.spec.watch is None or run.promotion.spec.action is not Action.DEPLOY:
+        return None
+    cluster = cluster_of(run.namespace)
+    deployed = subjects(run.promotion, release, s.other_promotions, s.releases_by_name)
+    rule = effective.spec.watch.with_fields(duration=format_duration(time_between_clusters(s)))
+    watch = start_watch(rule, [each for each in deployed if each.placeholders.cluster == cluster], run.deps.clock.now())
+    return watch.with_fields(cluster=cluster)
+
+
 def soaking_promotions(deps: Deps, release: Release) -> Iterator[Promotion]:
     """The promotions with which the release runs somewhere that a later environment wants to see healthy."""
     for passage in release.status.environments:
@@ -66,11 +83,9 @@ def soaking_promotions(deps: Deps, release: Release) -> Iterator[Promotion]:
 async def monitor(deps: Deps, promotion: Promotion) -> datetime | None:
     """Take the measurements that are due, and act on their results. Returns when to continue. Raises PortError."""
     promotion = deps.store.promotion(promotion.metadata.uid) or promotion
-    if promotion.status.verified_at is None:
-        return None
     if is_watched(promotion):
         promotion = await _watch(deps, promotion)
-    if deps.options.metrics_servers or promotion.status.soak:
+    if promotion.status.verified_at is not None and (deps.options.metrics_servers or promotion.status.soak):
         promotion = await _soak(deps, promotion)
     watch = promotion.status.watch
     times = [next_measurement(deps, each) for each in (watch.analyses if watch else ()) if is_running(each)]
@@ -120,7 +135,8 @@ def _is_recorded(deps: Deps, promotion: Promotion) -> bool:
 def _with_watch(promotion: Promotion, watch: WatchStatus) -> PromotionStatus:
     status = promotion.status
     in_several_clusters = bool(status.waves) and is_open(promotion)
-    return status.with_fields(watch=watch, in_use=in_several_clusters or is_watching(watch))
+    waves = with_watch_result(status.waves, watch) if watch.cluster else status.waves
+    return status.with_fields(watch=watch, waves=waves, in_use=in_several_clusters or is_watching(watch))
 
 
 async def _measure_watch(deps: Deps, promotion: Promotion, before: WatchStatus) -> Promotion:
@@ -136,6 +152,9 @@ async def _measure_watch(deps: Deps, promotion: Promotion, before: WatchStatus) 
         # The record comes first: nothing would write it later, because the promotion itself has ended.
         await deps.leadership.fence()
         await deps.audit.seal(stack, watch_entry(promotion, watch))
+    permit = promotion.status.authorization
+    if watch.cluster and watch.state is AnalysisState.INCONCLUSIVE and permit is not None and permit.may_skip_metrics:
+        await owe_metrics(deps, promotion, f"the next cluster follows, although {watch.cluster} was not watched")
     if watch.state is AnalysisState.FAILED or is_inconclusive(watch):
         watch = watch.with_fields(unrecorded=True)
     written = await write_status(deps, promotion, _with_watch(promotion, watch), guarded=True)

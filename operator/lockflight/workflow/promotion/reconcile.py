@@ -22,7 +22,7 @@ Each pass looks at the whole state again. Before a promotion starts or ends, eve
 What is about to happen is written to status before Helm starts, so that another process can continue after a crash.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from dataclasses import replace
 from datetime import datetime
@@ -40,9 +40,11 @@ from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import (
     Action,
     Execution,
+    Outcome,
     Phase,
     Promotion,
 )
+from lockflight.policy.analysis.watch import is_watched
 from lockflight.policy.approvals.coverage import coverage_of_target
 from lockflight.policy.approvals.external import pending_steps
 from lockflight.policy.changes.authorization import approvals_of_change, authorization
@@ -71,7 +73,7 @@ from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.snapshot import expected_snapshot, remember_snapshot
 from lockflight.workflow.helm.run import waits_for_deployer
 from lockflight.workflow.promotion import external, metrics
-from lockflight.workflow.promotion.execute import execute
+from lockflight.workflow.promotion.execute import Stage, execute, stage_of
 from lockflight.workflow.promotion.external import reconcile_sign_off
 from lockflight.workflow.promotion.interruptions import report_interruption
 from lockflight.workflow.promotion.monitor import monitor, report_blocked_rollback
@@ -102,6 +104,8 @@ async def reconcile(deps: Deps, promotion: Promotion) -> datetime | None:
     """Reconcile a promotion once. Returns when to check again; None if only an event can change anything. Raises
     PortError."""
     phase = promotion.status.phase
+    if phase is None or not phase.executing or promotion.metadata.deletion_timestamp is not None:
+        deps.executions.forget_paused(promotion.metadata.uid)
     if phase is not None and phase.final:
         await trail.seal_finished_promotion(deps, promotion)
         if promotion.status.observed_generation != promotion.metadata.generation:
@@ -111,8 +115,6 @@ async def reconcile(deps: Deps, promotion: Promotion) -> datetime | None:
         return await monitor(deps, promotion)
     if promotion.metadata.deletion_timestamp is not None:
         return None
-    if metrics.is_measuring(promotion.status):
-        return await metrics.keep_measuring(deps, promotion) or await _resume(deps, promotion)
     if phase is not None and phase.executing:
         return await _resume(deps, promotion)
     if phase is Phase.AWAITING_VERIFICATION:
@@ -121,7 +123,12 @@ async def reconcile(deps: Deps, promotion: Promotion) -> datetime | None:
         )
     if phase is Phase.AWAITING_SIGN_OFF:
         return await reconcile_sign_off(deps, promotion) or await monitor(deps, promotion)
-    return await _reconcile_waiting(deps, promotion)
+    if not is_watched(promotion):
+        return await _reconcile_waiting(deps, promotion)
+    # The gates of the next cluster read the measurements of the one before.
+    measure_at = await monitor(deps, promotion)
+    retry_at = await _reconcile_waiting(deps, deps.store.promotion(promotion.metadata.uid) or promotion)
+    return min(filter(None, (measure_at, retry_at)), default=None)
 
 
 def _executed_target(promotion: Promotion) -> tuple[str, str]:
@@ -237,7 +244,30 @@ async def _keep_waiting(
     if before is None or before.reason != decision.reason:
         deps.events.emit(promotion, Severity.NORMAL, decision.reason, decision.message)
     await _request_reading(deps, snapshot, verdicts)
-    return min(filter(None, (decision.retry_at, await report_blocked_rollback(deps, snapshot, decision))), default=None)
+    reminders = (await report_blocked_rollback(deps, snapshot, decision), _ask_to_give_way(deps, snapshot, verdicts))
+    return min(filter(None, (decision.retry_at, *reminders)), default=None)
+
+
+def _ask_to_give_way(deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...]) -> datetime | None:
+    """A rollback or an approved emergency ends the tests or the canary of what it replaces. Returns when to ask again.
+
+    A promotion that is measured notices it by itself.
+    """
+    # A ticket is only read again when nothing else is missing.
+    closed = {each.verdict.reason for each in verdicts if not each.verdict.open} - {reasons.TICKET_READING_DUE}
+    is_approved = any(v.gate == reasons.CHANGE_CONTROL and v.verdict.outcome is Outcome.PASSED for v in verdicts)
+    is_approved_emergency = is_approved and snapshot.change is not None and is_emergency(snapshot.change)
+    if closed != {reasons.TARGET_BUSY} or not (
+        is_approved_emergency or snapshot.promotion.spec.action is Action.ROLLBACK
+    ):
+        return None
+    for peer in deps.store.others_into_target(snapshot.promotion).open:
+        running = deps.executions.get(peer.metadata.uid)
+        is_checked = stage_of(peer.status) in (Stage.FOLLOWING_CANARIES, Stage.TESTING)
+        if running is not None and is_checked and peer.spec.action is Action.DEPLOY and not running.aborted.is_set():
+            running.gives_way_to = snapshot.promotion.metadata.name
+            interrupt(deps, peer)
+    return deps.clock.now() + deps.options.plan_retry
 
 
 async def _request_reading(deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...]) -> None:
@@ -254,8 +284,16 @@ async def _end_without_deploying(
     promotion = snapshot.promotion
     status = status_with_gates(promotion.status, snapshot, verdicts)
     # If something else was deployed since, this release no longer runs in the clusters that it reached.
-    left = "" if decision.reason == reasons.OVERTAKEN else describe_waves(promotion, promotion.status.waves)
+    # After a failed watch period, the message says what follows.
+    left = (
+        ""
+        if decision.reason in (reasons.OVERTAKEN, reasons.UNHEALTHY)
+        else describe_waves(promotion, promotion.status.waves)
+    )
     message = "; ".join(filter(None, (decision.message, left)))
+    if decision.phase is Phase.FAILED and status.execution is not None:
+        summary = "A cluster did not pass its watch period, so the next one does not follow"
+        status = status.with_fields(execution=status.execution.with_fields(failure=summary))
     await report_blocked_rollback(deps, snapshot, decision)
     await end_promotion(deps, promotion, decision.phase, decision.reason, message, status=status)
 
@@ -344,6 +382,8 @@ async def _write_intent(
         covers=covered_by_sign_offs(deps, snapshot),
         authorization=permit,
         forecast=None,
+        # That of the cluster before.
+        watch=None,
         waits_for=waits_for_deployer(snapshot.effective, plan.namespace),
     )
     try:
@@ -358,13 +398,22 @@ async def _write_intent(
 
 
 async def _resume(deps: Deps, promotion: Promotion) -> datetime | None:
-    """Continue an execution that another process or pass began, from what is in Helm's storage."""
-    if deps.executions.get(promotion.metadata.uid) is not None:
+    """Continue an execution that another process or pass began. While it only waits, nothing is planned again."""
+    if stage_of(promotion.status) is Stage.MEASURING:
+        measure_at = await metrics.keep_measuring(deps, promotion)
+        if measure_at is not None:
+            return measure_at
+    running = deps.executions.get(promotion.metadata.uid)
+    continuation = running.continuation if running is not None else None
+    if running is not None and continuation is None:
         return None
     target = _executed_target(promotion)
     async with _exclusive_target(deps, promotion, target) as exclusive:
         if not exclusive:
             return deps.clock.now() + deps.options.plan_retry
+        if continuation is not None:
+            deps.free_worker()
+            return await _execute_running(deps, promotion, lambda _: continuation(promotion))
         slot = deps.deployment_slots.slot(
             promotion.metadata.uid,
             promotion.metadata.namespace,
@@ -419,17 +468,17 @@ async def _claim_execution(deps: Deps, promotion: Promotion) -> Promotion:
 
 
 async def _execute(deps: Deps, read: Gathered, promotion: Promotion, *, resumed: bool) -> datetime | None:
-    with deps.executions.executing(promotion.metadata.uid) as running:
-        return await _execute_running(deps, read, promotion, running, resumed=resumed)
+    return await _execute_running(deps, promotion, partial(execute, deps, read, promotion, resumed=resumed))
 
 
 async def _execute_running(
-    deps: Deps, read: Gathered, promotion: Promotion, running: RunningPromotion, *, resumed: bool
+    deps: Deps, promotion: Promotion, work: Callable[[RunningPromotion], Awaitable[datetime | None]]
 ) -> datetime | None:
-    if promotion.spec.abort:
-        running.aborted.set()
     try:
-        return await execute(deps, read, promotion, running, resumed=resumed)
+        with deps.executions.executing(promotion.metadata.uid) as running:
+            if promotion.spec.abort:
+                running.aborted.set()
+            return await work(running)
     except NotLeaderError:
         log.warning("leadership lost; the next leader resumes the execution", promotion=promotion.metadata.name)
         raise
@@ -473,6 +522,8 @@ def interrupt(deps: Deps, promotion: Promotion, aborted_by: str = "") -> None:
     running = deps.executions.get(promotion.metadata.uid)
     if running is None:
         return
+    if deps.store.promotion(promotion.metadata.uid) is None:
+        deps.executions.forget_paused(promotion.metadata.uid)
     if not running.aborted.is_set():
         running.aborted_by = aborted_by
     running.aborted.set()

@@ -57,7 +57,7 @@ async def remediate(run: Run, failure: Failure | None) -> None:
     remediation = execution.remediation if execution else None
     if remediation is None:
         way = way_back(run.target_history, undoing={run.promotion.metadata.uid})
-        remediation = _choose_remediation(run, way) if is_bound else "Hold"
+        remediation = _choose_remediation(run, way) if is_bound and not _gives_way(run, failure) else "Hold"
         is_about_others = run.release is not None and way.irreversible != run.release.metadata.name
         if remediation == "Hold" and way.obstacle and is_about_others and run.promotion.spec.action is Action.DEPLOY:
             no_way = f"there is no way back to what was last verified: {way.obstacle}"
@@ -98,6 +98,11 @@ async def _read_what_is_left(run: Run) -> tuple[RunningComponent, ...]:
     planned = {each.helm_release for each in run.status.components}
     running = run.target_history.running(unverified={run.promotion.metadata.uid})
     return tuple(each for each in running if each.helm_release in planned or not each.verified)
+
+
+def _gives_way(run: Run, failure: Failure) -> bool:
+    """Whether it only ends because an urgent promotion replaces its release."""
+    return failure.aborted and bool(run.running.gives_way_to) and not run.promotion.spec.abort
 
 
 def _namespace_deleted_message(run: Run) -> str:
@@ -262,7 +267,10 @@ async def _finish_remediation(
     phase = Phase.ABORTED if failure.aborted else ended
     # The message about a deleted namespace says what to do.
     outcome = "" if deleted else _OUTCOMES["Hold" if problems else remediation]
-    message = "; ".join(filter(None, [failure.message, *problems, outcome, describe_waves(run.promotion, waves)]))
+    clusters = describe_waves(run.promotion, waves)
+    if remediation == "Hold" and _gives_way(run, failure):
+        phase, outcome, clusters = Phase.SUPERSEDED, "the release stays deployed, but is not verified", ""
+    message = "; ".join(filter(None, [failure.message, *problems, outcome, clusters]))
     now, generation = run.deps.clock.now(), run.promotion.metadata.generation
     await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
     run.announce(phase, message)

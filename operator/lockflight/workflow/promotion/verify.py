@@ -33,7 +33,8 @@ async def verify(run: PlannedRun) -> Failure | None:
         aborted = not passed and run.running.aborted.is_set()
         text = run.running.abort_message if aborted else message
         ignored = check.ignores_failure and not aborted
-        _record_result(run, check, "Passed" if passed else "Ignored" if ignored else "Failed", message=text, log=log)
+        unpassed = "Canceled" if aborted and run.running.gives_way_to else "Ignored" if ignored else "Failed"
+        _record_result(run, check, "Passed" if passed else unpassed, message=text, log=log)
         if not passed and not ignored:
             text = run.running.abort_message if aborted else f"verification {check.name} failed: {message}"
             return Failure(text, aborted=aborted)

@@ -3,6 +3,7 @@
 from datetime import datetime
 
 from lockflight.api import reasons
+from lockflight.api.analysis import WatchStatus
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
 from lockflight.policy.environments.waves import finish_wave, next_wave, turn_to_next_cluster
@@ -14,16 +15,19 @@ from lockflight.workflow.promotion.phases import enter_phase, progress_condition
 from lockflight.workflow.runtime.status import truncate
 
 
-async def finish_cluster(run: Run, environment: Environment | None) -> datetime | None:
+async def finish_cluster(
+    run: Run, environment: Environment | None, watch: WatchStatus | None = None
+) -> datetime | None:
     """Record that the current cluster is done. Returns when the next one may follow; None if this was the last one.
 
-    The promotion then waits, and all gates are evaluated again before the next cluster.
+    The promotion then waits, and all gates are evaluated again before the next cluster. ``watch`` is the watch period
+    that this cluster has to pass until then.
     """
     now, done = run.deps.clock.now(), run.namespace
     run.status = finish_wave(run.status, now)
     if next_wave(run.status) is None:
         return None
-    status = turn_to_next_cluster(run.status, environment, run.promotion.spec.action, now)
+    status = turn_to_next_cluster(run.status, environment, run.promotion.spec.action, now, watch)
     following = next_wave(status)
     if following is None or following.starts_at is None:
         return None
@@ -37,4 +41,4 @@ async def finish_cluster(run: Run, environment: Environment | None) -> datetime 
     await run.save(status.with_fields(conditions=conditions, waits_for=message))
     run.deps.events.emit(run.promotion, Severity.NORMAL, reasons.PAUSE_BETWEEN_CLUSTERS, message)
     await trail.seal_promotion(run.deps, run.promotion)
-    return following.starts_at
+    return now if watch is not None else following.starts_at

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final, TypeVar
 
+from lockflight.api.promotion import Promotion
 from lockflight.memory import MIB
 from lockflight.memory.caches import PackedCache, SizedCache, size_of
 from lockflight.policy.access.guard import TargetNamespace
@@ -51,10 +52,16 @@ class RunningPromotion:
     """Namespace and name of the Helm release being acted on."""
     aborted_by: str = ""
     """What aborted it, if that was not a person."""
+    gives_way_to: str = ""
+    """The urgent promotion for which it is aborted. That one replaces the release, so nothing is backed out."""
+    continuation: Callable[[Promotion], Awaitable[datetime | None]] | None = None
+    """Set while it pauses: continues it without reading and planning everything again."""
 
     @property
     def abort_message(self) -> str:
         """The message after it was aborted."""
+        if self.gives_way_to:
+            return f"interrupted for the urgent promotion {self.gives_way_to}"
         return f"aborted by {self.aborted_by}" if self.aborted_by else "aborted"
 
 
@@ -76,11 +83,19 @@ class Executions:
 
     @contextmanager
     def executing(self, uid: str) -> Iterator[RunningPromotion]:
-        """Count the promotion as running until the end of the block."""
+        """Count the promotion as running until the end of the block, and after it if it has a continuation."""
+        running = self._running.setdefault(uid, RunningPromotion())
+        running.continuation = None
         try:
-            yield self._running.setdefault(uid, RunningPromotion())
+            yield running
         finally:
-            self._running.pop(uid, None)
+            if running.continuation is None:
+                self._running.pop(uid, None)
+
+    def forget_paused(self, uid: str) -> None:
+        """Drop the continuation of a promotion, if it has one."""
+        if uid in self._running and self._running[uid].continuation is not None:
+            del self._running[uid]
 
     def is_reserved(self, namespace: str, application: str) -> bool:
         """Whether something starts or executes in the target."""

@@ -117,13 +117,16 @@ def aborted(canary: CanaryStatus, message: str) -> CanaryStatus:
 
 def open_decisions(promotion: Promotion, canary: CanaryStatus) -> Ballot[Attestation]:
     """The decisions about the current pause, and those to skip the analysis if an emergency allows that."""
-    entries = [
-        entry
-        for entry in promotion.status.attestations
-        if entry.canary == canary.name
-        and (canary.may_skip and not canary.skipped_by if entry.skip else canary.pause and entry.pause == canary.pause)
-    ]
+    entries = [entry for entry in promotion.status.attestations if _is_open_decision(entry, canary)]
     return attested_in_role(promotion, canary.role, entries)
+
+
+def _is_open_decision(entry: Attestation, canary: CanaryStatus) -> bool:
+    if entry.canary != canary.name:
+        return False
+    if entry.skip:
+        return bool(canary.may_skip) and not canary.skipped_by
+    return canary.pause is not None and entry.pause == canary.pause
 
 
 def strongest(decisions: Sequence[Attestation]) -> Attestation | None:

@@ -1,0 +1,79 @@
+"""What protects the next cluster: the pause after the one before, and the watch period there.
+
+Both belong to the cluster, not to a promotion. One that continues where another has stopped waits for them, too.
+"""
+
+from datetime import datetime, timedelta
+
+from lockflight.api.address import cluster_of
+from lockflight.api.analysis import AnalysisState, WatchStatus
+from lockflight.api.common import parse_duration
+from lockflight.api.promotion import Action, Promotion
+from lockflight.policy.analysis.rules import verification_time
+from lockflight.policy.analysis.watch import is_watching
+from lockflight.policy.environments.queue import canary_duration
+from lockflight.policy.environments.targets import execution_order
+from lockflight.policy.environments.waves import is_between_clusters, pause_between_clusters, pause_ends_at
+from lockflight.policy.snapshot import Snapshot
+
+
+def time_between_clusters(s: Snapshot) -> timedelta:
+    """How long a deployment waits after each cluster but the last: for the pause, and at least for the watch period."""
+    watch = s.effective.spec.watch if s.effective is not None else None
+    return max(pause_between_clusters(s.environment), parse_duration(watch.duration) if watch else timedelta())
+
+
+def time_until_last_cluster(s: Snapshot) -> timedelta:
+    """How long it takes at least from the start in the next cluster to the start in the last."""
+    further = sum(wave.state == "Pending" for wave in s.waves) - 1
+    if further < 1 or s.effective is None or s.promotion.spec.action is not Action.DEPLOY:
+        return timedelta()
+    return further * (canary_duration(s) + verification_time(s.effective.spec) + time_between_clusters(s))
+
+
+def next_cluster_starts_at(s: Snapshot) -> datetime | None:
+    """When the pause ends, whichever promotion deployed to the clusters before; None if there is none."""
+    if s.promotion.status.execution is not None:
+        return pause_ends_at(s.promotion)
+    done = _deployed_by_others(s)
+    if not done or s.environment is None or s.release is None:
+        return None
+    times = [wave.verified_at for each in _earlier_attempts(s) for wave in each.status.waves if wave.cluster in done]
+    # The promotions may have been deleted.
+    times += [
+        target.verified_at
+        for target in s.environment.status.targets
+        if target.release == s.release.metadata.name and cluster_of(target.namespace) in done
+    ]
+    last = max(filter(None, times), default=None)
+    return last + pause_between_clusters(s.environment) if last is not None else None
+
+
+def watch_before_next_cluster(s: Snapshot) -> WatchStatus | None:
+    """The watch period that the next cluster depends on; None if there is none, or if it has passed.
+
+    That of another promotion only counts while it runs. Unless it passes, its cluster is deployed to again.
+    """
+    if is_between_clusters(s.promotion):
+        watch = s.promotion.status.watch
+        return watch if watch is not None and watch.state is not AnalysisState.PASSED else None
+    attempts = _earlier_attempts(s) if s.promotion.status.execution is None and _deployed_by_others(s) else []
+    return next((each.status.watch for each in attempts if is_watching(each.status.watch)), None)
+
+
+def _deployed_by_others(s: Snapshot) -> frozenset[str]:
+    if s.promotion.spec.action is not Action.DEPLOY:
+        return frozenset()
+    return frozenset(wave.cluster for wave in s.waves if wave.state == "Unchanged")
+
+
+def _earlier_attempts(s: Snapshot) -> list[Promotion]:
+    """The other deployments of this release that have started, the latest first."""
+    attempts = (
+        each
+        for each in s.other_promotions
+        if each.spec.release_ref == s.promotion.spec.release_ref
+        and each.spec.action is Action.DEPLOY
+        and each.status.execution is not None
+    )
+    return sorted(attempts, key=execution_order, reverse=True)
