@@ -3,6 +3,7 @@
 from typing import Any
 
 from lockflight.api.auditrecord import AuditAction
+from tests.workflow.test_activity import raised
 from tests.workflow.test_waves import approved, regions
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -49,3 +50,15 @@ async def test_a_back_out_rests_on_the_approvals_of_the_deployment(fake: FakeWor
     )
     await fake.settle()
     assert (counted(fake)[-1], sealed(fake)[-1]["backOut"]) == ([("alice", "cab")], True)
+
+
+async def test_an_activity_keeps_the_approvals_with_which_it_began(fake: FakeWorld) -> None:
+    await raised(fake)
+    await fake.approve("chg-1", "erin", role="ecab")
+    await fake.approve("chg-1", "alice")
+    await fake.advance(hours=1)
+    await fake.approve("chg-1", "bob")
+    await fake.settle()
+    (started,) = fake.records(AuditAction.STARTED)
+    assert [each["by"] for each in started.spec.facts["authorization"]["approvals"]] == ["alice"]
+    assert (await fake.status("ChangeRequest", "chg-1"))["countedApprovals"] == [1]

@@ -386,7 +386,7 @@ class _Context:
         self._tiers: dict[tuple[str, str], str] = {}
         self._ends: dict[tuple[str, str], AuditRecord] = {}
         self._reviews: dict[tuple[str, str], AuditRecord] = {}
-        self._watched: dict[tuple[str, str], str] = {}
+        self._watched: dict[tuple[str, str, str], str] = {}
         self._starts: dict[tuple[str, str], list[AuditRecordSpec]] = {}
         self._under_change: dict[tuple[str, str], list[AuditRecordSpec]] = {}
         self._targets: set[tuple[str, str, str]] = set()
@@ -403,8 +403,8 @@ class _Context:
                 self._ends[change_key] = record
             elif spec.action is AuditAction.REVIEWED:
                 self._reviews[change_key] = record
-            elif spec.action is AuditAction.MEASURED and (result := _bad_watch(spec.facts)):
-                self._watched[change_key] = result
+            elif spec.action is AuditAction.MEASURED:
+                self._watched |= {(*change_key, cluster): result for cluster, result in _bad_watch(spec.facts).items()}
 
     def rows(self, record: AuditRecord) -> Iterator[RecordedChange]:
         """The changes that the record is about; usually none."""
@@ -436,9 +436,7 @@ class _Context:
         change, end = facts.get("change") or {}, self._ends.get((spec.stack, spec.subject.uid))
         environment, cluster = str(facts.get("environment", "")), cluster_of(str(facts.get("namespace", "")))
         key, ended = (spec.stack, spec.subject.uid), end.spec.facts if end else {}
-        outcome = _outcome_in(cluster, ended)
-        if key in self._watched and outcome != Phase.ROLLED_BACK:
-            outcome = self._watched[key]
+        outcome = self._watched.get((*key, cluster)) or self._watched.get((*key, "")) or _outcome_in(cluster, ended)
         states = ended.get("clusters") or {} if spec is self._starts[key][-1] else {}
         return RecordedChange(
             record=record,
@@ -521,13 +519,15 @@ def _outcome_in(cluster: str, end: Mapping[str, Any]) -> str:
     return Phase.ROLLED_BACK.value if (phase, states.get(cluster)) == (Phase.FAILED, "RolledBack") else phase
 
 
-def _bad_watch(facts: Mapping[str, Any]) -> str | None:
-    """The outcome of a deployment whose watch period has failed, or has no result."""
-    if facts.get("period") != "Watch":
-        return None
-    if facts.get("state") == AnalysisState.FAILED:
-        return reasons.UNHEALTHY
-    return UNWATCHED if is_inconclusive(WatchStatus.model_validate(facts, extra="ignore")) else None
+def _bad_watch(facts: Mapping[str, Any]) -> Mapping[str, str]:
+    """By cluster: the outcome after a watch period that has failed, or has no result."""
+    if facts.get("period") != "Watch" or "rollbackBlocked" in facts:
+        return {}
+    watch = WatchStatus.model_validate(facts, extra="ignore")
+    if watch.state is not AnalysisState.FAILED and not is_inconclusive(watch):
+        return {}
+    clusters = [each.cluster or "" for each in watch.analyses if each.state is not AnalysisState.PASSED] or [""]
+    return dict.fromkeys(clusters, reasons.UNHEALTHY if watch.state is AnalysisState.FAILED else UNWATCHED)
 
 
 def _requested(facts: Mapping[str, Any]) -> str | None:

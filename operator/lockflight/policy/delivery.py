@@ -129,6 +129,8 @@ def _was_backed_out(promotion: Promotion) -> bool:
     status = promotion.status
     if _remediation(promotion) not in ("Rollback", "Uninstall") or status.finished_at is None:
         return False
+    if status.left:
+        return all(each.verified for each in status.left)
     return status.phase is Phase.ROLLED_BACK or all(c.state in ("RolledBack", "Pending") for c in status.components)
 
 
