@@ -6,7 +6,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.insight.population import RecordedKind, recorded_changes
-from tests.stored.test_formats import EVERYTHING, FORMATS
+from tests.stored.fixtures import EVERYTHING, FORMATS
 
 ALWAYS = datetime(2000, 1, 1, tzinfo=UTC), datetime(2999, 1, 1, tzinfo=UTC)
 
