@@ -1195,6 +1195,13 @@ spec:
               inUse:
                 description: True in phases Implement and Review. The change cannot be deleted then.
                 type: boolean
+              knownFailures:
+                description: IDs of all failures that were reported for its releases. A new one voids the approvals.
+                items:
+                  maxLength: 253
+                  type: string
+                maxItems: 1024
+                type: array
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals that each still lacks.
                 items:
@@ -1518,6 +1525,12 @@ spec:
                       description: Why the comparison failed.
                       maxLength: 512
                       type: string
+                    context:
+                      description: 'Digest of what else approvals are bound to: soakMetrics, watch, canary, calendarRef,
+                        the pause between clusters, the metrics servers, and knownFailures.'
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
                     digest:
                       description: Digest of the plan.
                       maxLength: 71
@@ -1530,6 +1543,11 @@ spec:
                     environment:
                       description: Name of the environment. For a bulk change, stack/environment.
                       maxLength: 253
+                      type: string
+                    formerContext:
+                      description: The context in which approvals from before an upgrade of Lockflight count.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
                       type: string
                     formerDigest:
                       description: Digest of the plan from before an upgrade of Lockflight, if the plan is another one

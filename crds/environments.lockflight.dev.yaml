@@ -2083,6 +2083,11 @@ spec:
                 - application
                 - namespace
                 x-kubernetes-list-type: map
+              firstMetricsServers:
+                description: Digest of the first metricsServers. With others, the baseline has to be approved again.
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               governance:
                 description: Who must approve it. For a baseline, the governance in effect, which also approves its own
                   change and removal.
@@ -2231,6 +2236,13 @@ spec:
                   - givenBy
                   type: object
                 maxItems: 64
+                type: array
+              metricsServers:
+                description: 'In a baseline: the values metricsServers of the operator''s chart, if any.'
+                items:
+                  maxLength: 512
+                  type: string
+                maxItems: 1024
                 type: array
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals that each still lacks.

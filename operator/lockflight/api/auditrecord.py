@@ -51,6 +51,7 @@ class AuditAction(StrEnum):
     RESUMED = "Resumed"
     TICKET_UPDATED = "TicketUpdated"
     MEASURED = "Measured"
+    EVIDENCE_FAILED = "EvidenceFailed"
 
 
 class AuditSubject(Schema):

@@ -51,7 +51,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
-from lockflight.api.failures import MAX_REPLACED_FAILURES, ReplacedFailure
+from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, ReplacedFailure
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
@@ -446,6 +446,14 @@ class ChangePlan(Schema):
     former_digest: Digest | None = Field(
         None, description="Digest of the plan from before an upgrade of Lockflight, if the plan is another one now."
     )
+    context: Digest | None = Field(
+        None,
+        description="Digest of what else approvals are bound to: soakMetrics, watch, canary, calendarRef, the pause "
+        "between clusters, the metrics servers, and knownFailures.",
+    )
+    former_context: Digest | None = Field(
+        None, description="The context in which approvals from before an upgrade of Lockflight count."
+    )
     summary: Annotated[str, Field(max_length=2048)] = Field("", description="Summary of the changes.")
     risk: RiskLevel | None = Field(None, description="Computed risk in this environment.")
     risk_reasons: Annotated[tuple[Annotated[str, Field(max_length=512)], ...], Field(max_length=16)] = Field(
@@ -569,6 +577,9 @@ class ChangeRequestStatus(Schema):
     )
     replaced_failures: Annotated[tuple[ReplacedFailure, ...], Field(max_length=MAX_REPLACED_FAILURES)] = Field(
         (), description="Checks of the release that were reported as Failed first, and why that was replaced."
+    )
+    known_failures: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_KNOWN_FAILURES)] | None = Field(
+        None, description="IDs of all failures that were reported for its releases. A new one voids the approvals."
     )
     plans: Annotated[tuple[ChangePlan, ...], Field(max_length=128)] = ()
     plan_digest: Digest | None = Field(None, description="Digest of all plans, to which approvals are bound.")

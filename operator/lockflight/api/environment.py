@@ -620,6 +620,12 @@ class EnvironmentStatus(RuleStatus):
     identities: Identities | None = Field(
         None, description="How names are attributed to persons: the values identities of the operator's chart, if any."
     )
+    metrics_servers: Annotated[tuple[Annotated[str, Field(max_length=512)], ...], Field(max_length=1024)] | None = (
+        Field(None, description="In a baseline: the values metricsServers of the operator's chart, if any.")
+    )
+    first_metrics_servers: Digest | None = Field(
+        None, description="Digest of the first metricsServers. With others, the baseline has to be approved again."
+    )
 
 
 class Environment(Restorable):

@@ -4,10 +4,12 @@ from typing import Annotated, Final, Literal
 
 from pydantic import Field
 
-from lockflight.api.common import Comment, ObjectName, Schema
+from lockflight.api.common import Comment, Label, ObjectName, Schema
 
 MAX_REPLACED_FAILURES: Final = 64
 """Maximum entries in status.replacedFailures of a change."""
+MAX_KNOWN_FAILURES: Final = 1024
+MAX_EARLIER_FAILURES: Final = 96
 
 
 class EarlierFailure(Schema):
@@ -16,6 +18,19 @@ class EarlierFailure(Schema):
     promotion: ObjectName = Field(description="Name of that promotion.")
     by: ObjectName | None = Field(None, description="User who reported the failure.")
     comment: Comment | None = Field(None, description="Comment on the failure.")
+
+
+class EvidenceFailure(Schema):
+    """Evidence that was reported as Failed. It belongs to the release digest, and outlives the Release."""
+
+    id: Label = Field(description="Distinguishes it from other failures of that digest.")
+    type: Label = Field(description="What was checked.")
+    by: ObjectName | None = Field(None, description="User who reported the failure.")
+    details: Comment | None = Field(None, description="URL or reason of the failure.")
+    replaced_by: Literal["Passed", "Failed", "NotApplicable", "Withdrawn"] | None = Field(
+        None, description="The result with which the same user replaced it. Absent: the failure stands."
+    )
+    reason: Comment | None = Field(None, description="Why it was replaced.")
 
 
 class ReplacedFailure(Schema):

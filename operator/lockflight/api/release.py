@@ -37,6 +37,7 @@ from lockflight.api.common import (
 from lockflight.api.coverage import Contributions
 from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
+from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
 
@@ -569,6 +570,15 @@ class ReleaseStatus(Schema):
         Field((), description="Images that charts name by tag, resolved to digests once for all environments.")
     )
     evidence: Annotated[tuple[EvidenceWord, ...], Field(max_length=MOST_WORDS, json_schema_extra={"default": []})] = ()
+    earlier_failures: Annotated[tuple[EvidenceFailure, ...], Field(max_length=MAX_EARLIER_FAILURES)] | None = Field(
+        None,
+        description="Failed evidence that was on record for this digest when the release was created or restored.",
+    )
+    earlier_hold: Reason | None = Field(
+        None,
+        description="The hold of a deleted release with this name. It applies until spec.hold is first edited: "
+        "lockflight unhold ends it.",
+    )
     legacy_evidence: int | None = Field(
         None,
         description="How many of the first entries of evidence replace a failure even without a reason, because the "
@@ -612,3 +622,8 @@ class Release(Restorable):
     metadata: Meta
     spec: ReleaseSpec
     status: ReleaseStatus = ReleaseStatus()
+
+    @property
+    def hold(self) -> Reason | None:
+        """The hold in force: its own, or that of a deleted release with its name."""
+        return self.spec.hold or (self.status.earlier_hold if self.metadata.generation == 1 else None)

@@ -13,8 +13,8 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
 from lockflight.insight.population import approvers, decider
 from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import (
+    CHART_VALUES_KINDS,
     DELETED_RULE_KEY,
-    IDENTITIES_KIND,
     Finding,
     Flaw,
     Head,
@@ -313,10 +313,11 @@ def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: d
 
 
 def _digest_with_identities(record: AuditRecord, records: Sequence[AuditRecord], instant: datetime) -> str | None:
-    """The digest that approvals of a baseline need, if the values ``identities`` changed during this version of it."""
+    """The digest that approvals of a baseline need, if values of the chart changed during this version of it."""
     version = record.spec.subject.uid, record.spec.facts.get("generation")
-    for identities in rules_on((r for r in records if r.spec.subject.kind == IDENTITIES_KIND), instant):
-        for baseline in identities.spec.facts.get("baselines") or ():
+    in_force = rules_on((r for r in records if r.spec.subject.kind in CHART_VALUES_KINDS), instant)
+    for values in sorted(in_force, key=lambda each: -each.spec.sequence):
+        for baseline in values.spec.facts.get("baselines") or ():
             if (baseline["uid"], baseline["generation"]) == version:
                 return str(baseline["planDigest"])
     return None
@@ -325,7 +326,7 @@ def _digest_with_identities(record: AuditRecord, records: Sequence[AuditRecord],
 def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: Mapping[str, int]) -> str:
     """Whether the version was in force. New freezes are in force at once."""
     kind, new = record.spec.subject.kind, record.spec.facts.get("generation") == 1
-    if kind == IDENTITIES_KIND and needs:
+    if kind in CHART_VALUES_KINDS and needs:
         return "in force where the baseline is approved"
     if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and new):
         return "in force"

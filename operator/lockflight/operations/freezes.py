@@ -65,6 +65,10 @@ def lift_freeze(app: Session, name: str, reason: str) -> tuple[Manifest, bool]:
 def hold_release(app: Session, name: str, reason: str | None) -> tuple[Manifest, bool]:
     """Put a release on hold; a ``reason`` of None ends the hold. Also returns False if it was that way already."""
     manifest, hold = app.api.get(RELEASE, app.namespace, name), None if reason is None else {"reason": reason}
+    earlier = (manifest.get("status") or {}).get("earlierHold")
+    if hold is None and earlier and manifest["metadata"].get("generation") == 1 and not manifest["spec"].get("hold"):
+        # Only an edit ends the hold of a deleted release, so the release makes it its own first.
+        manifest = edit_by_name(app, RELEASE, manifest, {"hold": earlier})
     if manifest["spec"].get("hold") == hold:
         return manifest, False
     return edit_by_name(app, RELEASE, manifest, {"hold": hold}), True

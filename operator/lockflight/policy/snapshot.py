@@ -261,6 +261,8 @@ class Snapshot:
     """Why Argo CD or Flux cannot deploy the plan. Only read until the promotion starts."""
     helm_program: bool = False
     """Whether the helm program would apply the plan, instead of the Helm engine."""
+    context: str | None = None
+    """The current context of the plan under ``change``: see policy.approvals.context. Only the operator knows it."""
 
     @property
     def change(self) -> ChangeRequest | None:

@@ -74,7 +74,7 @@ class Audit(Protocol):
         ...
 
     async def rule(self, kind: str, namespace: str, name: str) -> AuditRecord | None:
-        """The latest record of a rule object, read from the cluster. Raises PortError."""
+        """The latest record of a subject with one of the ``STATE_ACTIONS``, such as a rule. Raises PortError."""
         ...
 
 

@@ -117,7 +117,7 @@ class StackOffers:
         link = self._visit.link("promote", self._stack, environment, name)
         existing = next((p for p in self._open[environment] if p.spec.release_ref.name == name), None)
         if existing is None:
-            is_offered = release.spec.hold is None and environment in self._promotes_to
+            is_offered = release.hold is None and environment in self._promotes_to
             return [Offer(f"Promote {version} to {environment}", link, "primary")] if is_offered else []
         lacking = {gate.reason for gate in existing.status.gates} if _RAISE in self._rights else set()
         if existing.spec.action is Action.DEPLOY and reasons.NO_MATCHING_CHANGE in lacking:
@@ -141,7 +141,7 @@ class StackOffers:
         return [Offer(label, self._visit.link("abort", self._stack, name), "danger", name)]
 
     def _hold(self, release: Release) -> list[Offer]:
-        name, verb = release.metadata.name, "hold" if release.spec.hold is None else "resume"
+        name, verb = release.metadata.name, "hold" if release.hold is None else "resume"
         offer = Offer(f"{verb.capitalize()} {release.spec.version}", self._visit.link(verb, self._stack, name))
         return [offer] if _HOLD in self._rights else []
 
@@ -159,7 +159,7 @@ class StackOffers:
         if has_earlier:
             offers.append(Offer("Emergency rollback", link("emergency", *place), "danger", about))
         # A fix is usually the next version, not the one that is being developed.
-        newer = (release for release in releases if _is_newer(release, running) and release.spec.hold is None)
+        newer = (release for release in releases if _is_newer(release, running) and release.hold is None)
         if (fix := min(newer, key=lambda release: version_order(release.spec.version), default=None)) is not None:
             offers.append(Offer("Emergency fix", link("emergency", *place, deploy=fix.metadata.name), "danger", about))
         return offers

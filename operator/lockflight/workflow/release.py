@@ -14,7 +14,14 @@ from lockflight.api.release import Release, ReleaseStatus, ReleaseType, Resolved
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.decisions import pattern_approvals
-from lockflight.policy.approvals.failures import legacy_evidence
+from lockflight.policy.approvals.failures import evidence_failures, legacy_evidence
+from lockflight.policy.approvals.lasting import (
+    digest_subject,
+    failures_entry,
+    recorded_failures,
+    recorded_hold,
+    with_earlier_failures,
+)
 from lockflight.policy.changes.automatic import (
     automatic_promotions,
     draft_change,
@@ -133,6 +140,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     if (held := hold_entry(release)) is not None:
         await deps.audit.seal(stack, held)
     status, retry_at = await _resolve_charts(deps, release)
+    status = await _remember_failures(deps, release.with_fields(status=status), is_new=release.status.digest is None)
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
@@ -162,6 +170,20 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     written = await set_promotable_condition(deps, written, effective_environments, promotions)
     times = (retry_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
     return min((t for t in times if t is not None), default=None)
+
+
+async def _remember_failures(deps: Deps, release: Release, *, is_new: bool) -> ReleaseStatus:
+    """Record the failures of its digest. A new release gets those on record, in the same write as its digest."""
+    if release.status.digest is None or not (is_new or evidence_failures(release)):
+        return release.status
+    subject = digest_subject(release)
+    record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
+    last = record.spec if record is not None else None
+    if is_new:
+        release = with_earlier_failures(release, recorded_failures(last))
+    if (entry := failures_entry(release, last)) is not None:
+        await deps.audit.seal(subject.namespace, entry)
+    return release.status
 
 
 def _with_back_merge(
@@ -228,7 +250,10 @@ async def _resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, 
             problem = ChartError(reasons.VALUES_NOT_CANONICAL, str(error), final=True)
     if problem is not None:
         return _not_ready(deps, release, status, problem)
-    hold = release.spec.hold
+    if status.digest is None:
+        last = await deps.audit.rule(release.kind, release.metadata.namespace, release.metadata.name)
+        status = status.with_fields(earlier_hold=recorded_hold(last.spec if last is not None else None))
+    hold = release.with_fields(status=status).hold
     message = f"held: {hold.reason}" if hold else f"{len(resolved)} component(s) resolved"
     ready = condition(
         reasons.READY, not hold, reasons.HELD if hold else reasons.RESOLVED, message, generation=generation, now=now

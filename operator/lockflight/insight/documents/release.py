@@ -85,7 +85,7 @@ def _summary(release: Release, m: Material) -> Facts:
         ("Runs in", [m.where(e.metadata.name) for e in m.environments if _runs(e.status.targets, release)]),
         ("Train", [f"{t.name} ({t.calendar}), production from {at(t.production, m.zone)}" for t in status.trains]),
         ("Missed trains", [name for t in status.trains for name in t.missed]),
-        ("On hold", spec.hold.reason if spec.hold else None),
+        ("On hold", release.hold.reason if release.hold else None),
         ("To be merged into development by", back_merge.due_by if back_merge else None),
         ("Merged into development with", back_merge.merged_by if back_merge else None),
         ("Created", release.metadata.creation_timestamp),

@@ -343,6 +343,9 @@ def _what(record: AuditRecord) -> str:
             return f"{facts.get('event')}: ticket {facts.get('number')} in {facts.get('system')}"
         case AuditAction.MEASURED:
             return f"{facts.get('period')} {facts.get('state')}: {facts.get('message')}"
+        case AuditAction.EVIDENCE_FAILED:
+            results = (f"{each.get('type')} {each.get('replacedBy', 'Failed')}" for each in facts.get("failures") or ())
+            return f"{facts.get('release')}: {', '.join(dict.fromkeys(results))}"
         case AuditAction.REVIEWED:
             return f"{facts.get('outcome')}: {facts.get('summary')}"
         case _:

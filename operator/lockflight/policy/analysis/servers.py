@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 from pydantic import ConfigDict, Field, field_validator
 
 from lockflight.api.common import Label, Name, Schema
+from lockflight.policy.terms.digests import shorten_path
 
 
 class MetricsServer(Schema):
@@ -43,6 +44,21 @@ def find_server(servers: Iterable[MetricsServer], name: str, stack: str | None, 
         if server.name == name and (stack is None or (for_stack and for_cluster)):
             return server
     return None
+
+
+def describe_servers(servers: Iterable[MetricsServer], stack: str | None = None) -> list[str]:
+    """Where the queries of a stack go, or those of all stacks, one line for each entry. Credentials are left out."""
+
+    def describe(server: MetricsServer) -> str:
+        limits = {
+            "tenant": server.tenant,
+            "stacks": "" if stack else ",".join(sorted(server.stacks)),
+            "clusters": ",".join(sorted(server.clusters)),
+        }
+        given = (f"{name}={value}" for name, value in limits.items() if value)
+        return shorten_path(" ".join((server.name, server.url, *given)))
+
+    return [describe(server) for server in servers if stack is None or not server.stacks or stack in server.stacks]
 
 
 def missing_server(name: str, stack: str | None, cluster: str) -> str:

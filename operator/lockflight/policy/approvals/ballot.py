@@ -132,6 +132,8 @@ class Ballot(Generic[E]):
     """The plan that entries referred to before an upgrade of Lockflight, if it is another one now."""
     rejected_elsewhere: str = ""
     """What has rejected the current version without an entry, such as a ticket."""
+    approved_persons: Persons | None = None
+    """If the entries decide who is one person: how that was before. They must suffice both ways."""
 
     def questions(self, persons: Persons = BUILT_IN) -> Iterator[Question]:
         """The access reviews needed before counting, without those for entries that cannot count anyway."""
@@ -146,6 +148,13 @@ class Ballot(Generic[E]):
 
     def count(self, rights: Rights, now: datetime = FOREVER) -> Count:
         """Count the approvals. Without ``now``, entries that expire at any time do not count."""
+        count = self._count(rights, now)
+        if not count.complete or self.approved_persons is None:
+            return count
+        as_before = self._count(replace(rights, persons=self.approved_persons), now)
+        return count if as_before.complete else as_before
+
+    def _count(self, rights: Rights, now: datetime) -> Count:
         objections = self._objections(rights)
         starts = [self.first_seen.get(index, now) for index in range(len(self.entries))]
         ends = [self._end(start) for start in starts]

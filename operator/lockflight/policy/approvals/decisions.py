@@ -15,7 +15,8 @@ from lockflight.api.change_records import Review
 from lockflight.api.changerequest import Approval, ChangeRequest, Observed
 from lockflight.api.common import INDEPENDENCE_LABEL, RiskLevel, RoleCount, parse_duration
 from lockflight.api.delegation import Delegation
-from lockflight.api.environment import ChangeControl, Independence
+from lockflight.api.environment import ChangeControl, Environment, Independence
+from lockflight.api.identities import Identities
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, SignOff
 from lockflight.api.release import Release
@@ -37,6 +38,7 @@ from lockflight.policy.approvals.required import (
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.former_digests import digest_before_upgrade
+from lockflight.policy.terms.persons import Persons, persons_with
 from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
 
 DEFAULT_VALID_FOR: Final = "168h"
@@ -241,7 +243,15 @@ def rule_approvals(rule: RuleObject, needs: Sequence[RoleCount], digest: str, *s
         plan_digest=digest,
         barred=editors_of(rule.metadata, "the rule"),
         authority=Authority(namespace=home, not_releasing_in=tuple(dict.fromkeys((home, *stacks)))),
+        approved_persons=_approved_persons(rule),
     )
+
+
+def _approved_persons(rule: RuleObject) -> Persons | None:
+    """For a baseline: the persons according to the values ``identities`` that were last approved with it."""
+    if not isinstance(rule, Environment) or rule.status.governance is None or rule.status.approved_spec is None:
+        return None
+    return persons_with(Identities.model_validate(json.loads(rule.status.approved_spec).get("identities", {})))
 
 
 def pattern_approvals(

@@ -6,12 +6,17 @@ way around the rule.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.evidence import EvidenceWord
-from lockflight.api.failures import EarlierFailure, ReplacedFailure
+from lockflight.api.evidence import Evidence, EvidenceWord
+from lockflight.api.failures import EarlierFailure, EvidenceFailure, ReplacedFailure
 from lockflight.api.promotion import Attestation, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.plan import short_digest
+
+_MAX_TEXT: Final = 1024
 
 # Evidence of a release.
 
@@ -30,24 +35,49 @@ def legacy_evidence(release: Release, promotions: Iterable[Promotion] = ()) -> i
 
 
 def standing_failures(release: Release, kind: str) -> tuple[EvidenceWord, ...]:
-    """The failures of type ``kind`` in ``status.evidence`` that were not replaced, one for each account."""
-    return tuple(failure for failure, replacement in _failures(release) if failure.type == kind and not replacement)
+    """The reported failures of type ``kind`` that were not replaced, one for each account."""
+    standing = {
+        each.by or each.id: EvidenceWord(type=kind, result="Failed", by=each.by, url=each.details)
+        for each in evidence_failures(release)
+        if each.type == kind and each.replaced_by is None
+    }
+    return tuple(standing.values())
 
 
-def _failures(release: Release) -> Iterator[tuple[EvidenceWord, EvidenceWord | None]]:
-    """Each failure of this release digest, with the entry that replaced it. Repeated failures count as one."""
-    legacy = legacy_evidence(release)
-    standing: dict[tuple[str, str | int], EvidenceWord] = {}
-    for index, entry in enumerate(release.status.evidence):
-        if release.status.digest is None or entry.release_digest != release.status.digest:
+def evidence_failures(release: Release) -> tuple[EvidenceFailure, ...]:
+    """All failures of this release digest, oldest first: those of earlier releases, of its spec, and of its status."""
+    meta, status, legacy = release.metadata, release.status, legacy_evidence(release)
+    if status.digest is None:
+        return ()
+    failures = {each.id: each for each in status.earlier_failures or ()}
+
+    def reported(place: str, entry: Evidence | EvidenceWord, by: str | None, details: str | None) -> EvidenceFailure:
+        identity = short_digest(canonical_digest([meta.uid, place, entry.type, by]))[:16]
+        return EvidenceFailure(id=identity, type=entry.type, by=by, details=_cut(details))
+
+    for index, entry in enumerate(status.evidence):
+        if entry.release_digest != status.digest:
             continue
-        # Entries without an author never replace others.
-        key = (entry.type, entry.by or index)
         if entry.result == "Failed":
-            standing.setdefault(key, entry)
-        elif key in standing and (entry.reason or index < legacy):
-            yield standing.pop(key), entry
-    yield from ((failure, None) for failure in standing.values())
+            failure = reported(f"status/{index}", entry, entry.by, entry.url or entry.reason)
+            # After a restore, an entry can take the place of one that was lost.
+            identity = f"{failure.id}-again" if failure.id in failures else failure.id
+            failures[identity] = failure.with_fields(id=identity)
+        elif entry.by and (entry.reason or index < legacy):
+            replacement = {"replaced_by": entry.result, "reason": _cut(entry.reason)}
+            for each in tuple(failures.values()):
+                if (each.type, each.by, each.replaced_by) == (entry.type, entry.by, None):
+                    failures[each.id] = each.with_fields(**replacement)
+    claims = (
+        reported(f"spec/{index}", claim, meta.creator, claim.url)
+        for index, claim in enumerate(release.spec.evidence)
+        if claim.result == "Failed"
+    )
+    return (*failures.values(), *claims)
+
+
+def _cut(text: str | None) -> str | None:
+    return text[:_MAX_TEXT] if text else None
 
 
 # Results of external steps and verifications.
@@ -97,20 +127,22 @@ def _attempt(promotion: Promotion) -> tuple[str, str, str | None]:
 def replaced_failures(release: Release, promotions: Iterable[Promotion] = ()) -> tuple[ReplacedFailure, ...]:
     """The replaced failures in the evidence of a release, and in those of ``promotions`` that deploy it."""
     meta = release.metadata
-    replaced = [
-        ReplacedFailure(
-            stack=meta.namespace,
-            release=meta.name,
-            check=failure.type,
-            failed_by=failure.by,
-            details=failure.url or failure.reason,
-            result=replacement.result,
-            by=replacement.by,
-            reason=replacement.reason,
-        )
-        for failure, replacement in _failures(release)
-        if replacement is not None
-    ]
+    # Repeated failures with one replacement count as one.
+    first: dict[tuple[str | None, ...], ReplacedFailure] = {}
+    for each in evidence_failures(release):
+        if each.replaced_by is not None:
+            failure = ReplacedFailure(
+                stack=meta.namespace,
+                release=meta.name,
+                check=each.type,
+                failed_by=each.by,
+                details=each.details,
+                result=each.replaced_by,
+                by=each.by,
+                reason=each.reason,
+            )
+            first.setdefault((each.type, each.by, each.replaced_by, each.reason), failure)
+    replaced = list(first.values())
     for promotion in sorted(promotions, key=lambda each: each.metadata.name):
         if (promotion.metadata.namespace, promotion.spec.release_ref.name) == (meta.namespace, meta.name):
             replaced += replaced_results(promotion)

@@ -19,6 +19,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import API_VERSION, GROUP
 from lockflight.policy.audit.chain import (
     DELETED_RULE_KEY,
+    STATE_ACTIONS,
     AuditEntry,
     Head,
     SealedRule,
@@ -301,8 +302,10 @@ def _about(action: AuditAction, last: AuditRecord, facts: Mapping[str, Any]) -> 
 def _rules(link: ArchiveLink | None, leaves: Iterable[AuditRecord]) -> tuple[SealedRule, ...]:
     rules = {(r.kind, r.namespace, r.name): r for r in (link.rules if link else ())}
     for spec in (record.spec for record in leaves):
-        if spec.action is AuditAction.RULES_CHANGED:
-            key = (spec.subject.kind, spec.subject.namespace, spec.subject.name)
+        key = (spec.subject.kind, spec.subject.namespace, spec.subject.name)
+        if spec.action is AuditAction.RESUMED:
+            rules.pop(key, None)
+        elif spec.action in STATE_ACTIONS:
             rules[key] = SealedRule(*key, uid=spec.subject.uid, key=spec.key, sequence=spec.sequence)
     return tuple(rule for _, rule in sorted(rules.items()) if rule.key != DELETED_RULE_KEY)
 

@@ -57,7 +57,7 @@ class Head:
 
 @dataclass(frozen=True, slots=True)
 class SealedRule:
-    """The last record of a rule object, without its content."""
+    """The last record of a rule, a hold, or failed evidence, without its content."""
 
     kind: str
     namespace: str
@@ -65,6 +65,12 @@ class SealedRule:
     uid: str
     key: str
     sequence: int
+
+
+STATE_ACTIONS: Final = frozenset(
+    {AuditAction.RULES_CHANGED, AuditAction.PUT_ON_HOLD, AuditAction.RESUMED, AuditAction.EVIDENCE_FAILED}
+)
+"""The last record with one of these actions says how its subject stands. It can be found by kind and name."""
 
 
 class Flaw(StrEnum):
@@ -396,6 +402,9 @@ def rule_deleted(before: AuditRecord) -> AuditEntry:
 IDENTITIES_KIND: Final = "Identities"
 IDENTITIES_NAME: Final = "identities"
 """The subject of records about the chart's values of this name, which are a rule without an object."""
+METRICS_SERVERS_KIND: Final = "MetricsServers"
+METRICS_SERVERS_NAME: Final = "metrics-servers"
+CHART_VALUES_KINDS: Final = (IDENTITIES_KIND, METRICS_SERVERS_KIND)
 
 
 def identities_changed(
@@ -405,14 +414,21 @@ def identities_changed(
 
     ``baselines`` come with the digest that their approvals must have from now on.
     """
+    subject = AuditSubject(kind=IDENTITIES_KIND, namespace=root, name=IDENTITIES_NAME, uid=IDENTITIES_NAME)
+    return chart_values_changed(subject, identities.as_written(), before, baselines)
+
+
+def chart_values_changed(
+    subject: AuditSubject, spec: Mapping[str, Any], before: AuditRecord | None, baselines: Iterable[tuple[Living, str]]
+) -> AuditEntry | None:
+    """The same for any values of the chart that are a rule."""
     old: Mapping[str, Any] = before.spec.facts if before is not None else {}
-    spec = identities.as_written()
     if spec == (old.get("spec") or {}):
         return None
     generation = int(old.get("generation", 0)) + 1
     return AuditEntry(
         AuditAction.RULES_CHANGED,
-        AuditSubject(kind=IDENTITIES_KIND, namespace=root, name=IDENTITIES_NAME, uid=IDENTITIES_NAME),
+        subject,
         key=f"generation/{generation}",
         facts={
             "generation": generation,

@@ -17,9 +17,10 @@ from lockflight.api.kinds import BY_NAME, Living
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.api.restored import Origin
+from lockflight.policy.approvals.lasting import digest_subject, recorded_failures, recorded_hold, with_earlier_failures
 from lockflight.policy.audit.chain import DELETED_RULE_KEY, RULE_KINDS, rule_spec
 from lockflight.policy.backup.format import Backup, BackupError, Manifest
-from lockflight.policy.backup.proof import Trail, describe
+from lockflight.policy.backup.proof import EFFECTS, Effect, Trail, describe
 from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Revision, short_digest
@@ -112,6 +113,12 @@ class _Planner:
             if spec.action is AuditAction.RULES_CHANGED and spec.subject.kind in RULE_KINDS
         }
         """The last version of each rule that changed after the backup."""
+        self._restrictions = {
+            (spec.subject.kind, spec.subject.namespace, spec.subject.name): spec
+            for spec in trail.later
+            if EFFECTS.get(spec.action) is Effect.RESTRICTS
+        }
+        """The last record of each hold that was set or ended after the backup, and of evidence that failed."""
         self._unsettled = self._unsettled_promotions()
         """By stack, release, and environment: why it is not known how its promotion there ended."""
         self._unrecorded: set[tuple[str, str, str]] = set()
@@ -213,6 +220,8 @@ class _Planner:
         if isinstance(obj, Promotion) and obj.status.execution is not None and _target(obj) in self._untracked:
             manifest["restored"].setdefault("untrackedSince", _timestamp(self._backup.at))
         if isinstance(obj, Release):
+            self._add_later_failures(key, obj, manifest)
+            self._add_later_hold(key, obj, manifest)
             self._limit_release(key, obj, manifest)
         if key in self._existing and not self._is_restored(key) and not _same_spec(self._existing[key], obj):
             self._problems.append(f"{object_name(key)} exists with another spec than in the backup: delete it")
@@ -222,6 +231,33 @@ class _Planner:
         lost, row = self._plan.lost.setdefault(stack, []), {"namespace": namespace, "helmRelease": helm_release}
         if row not in lost:
             lost.append(row)
+
+    def _add_later_failures(self, key: ObjectKey, release: Release, manifest: dict[str, Any]) -> None:
+        subject = digest_subject(release)
+        last = self._restrictions.get((subject.kind, subject.namespace, subject.name))
+        failures = with_earlier_failures(release, recorded_failures(last)).status.earlier_failures
+        if last is not None and failures and failures != release.status.earlier_failures:
+            manifest["status"]["earlierFailures"] = [each.dump() for each in failures]
+            self._note(
+                key, f"has evidence that failed after the backup ({describe(last)}), so changes need approval again"
+            )
+
+    def _add_later_hold(self, key: ObjectKey, release: Release, manifest: dict[str, Any]) -> None:
+        """A later record never ends a hold that the backup has."""
+        last, metadata = self._restrictions.get(key), manifest["metadata"]
+        if last is None:
+            return
+        hold = recorded_hold(last)
+        if hold is not None:
+            self._note(key, f"was put on hold after the backup, and stays so ({describe(last)}): {hold.reason}")
+        elif release.hold is not None:
+            self._note(key, f"is on hold as in the backup, although that ended later ({describe(last)})")
+        if in_force := hold or release.hold:
+            manifest["spec"]["hold"] = in_force.dump()
+        # Records of holds are told apart by generation, so no later one may get the number of an earlier one.
+        is_same_object = last.subject.uid == release.metadata.uid
+        recorded = int(last.key.removeprefix("generation/")) if is_same_object else metadata["generation"] + 1
+        metadata["generation"] = recorded if hold == in_force else recorded + 1
 
     def _limit_release(self, key: ObjectKey, release: Release, manifest: dict[str, Any]) -> None:
         _, stack, name = key
@@ -238,7 +274,7 @@ class _Planner:
             manifest["status"]["environments"] = [row.dump() for row in rows]
         for environment, reason in sorted(unsettled.items()):
             self._note(key, f"is on hold, and does not count as having passed {environment}: {reason}")
-        if unsettled and release.spec.hold is None:
+        if unsettled and not manifest["spec"].get("hold"):
             # Otherwise it would be promoted there again automatically.
             reason = (
                 f"restored from backup {self._backup.name}, which lacks its result in {', '.join(sorted(unsettled))}"

@@ -7,6 +7,7 @@ are not signed, so they can only take something away.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
@@ -30,16 +31,53 @@ _DECISIVE_FACTS: Final = (
 )
 """What a person's entry and its record must agree on, besides the author."""
 
-_NO_NEWS: Final = (
-    AuditAction.OVERRIDDEN,
-    AuditAction.DRIFT_CORRECTED,
-    AuditAction.COMPARED,
-    AuditAction.RESTORED,
-    AuditAction.PUT_ON_HOLD,
-    AuditAction.RESUMED,
-    AuditAction.MEASURED,
-)
-"""Actions that change no decision about the object that they name."""
+
+class Effect(Enum):
+    """What a record from after the backup means for the object that it names."""
+
+    OUTDATES = auto()
+    """Its decisions are no longer those of the backup."""
+    RESTRICTS = auto()
+    """It is restored together with the hold or the failure in the record."""
+    NONE = auto()
+    """No decision about it has changed. Any later record of a promotion still leaves its result in doubt."""
+
+
+EFFECTS: Final[Mapping[AuditAction, Effect]] = {
+    AuditAction.SUBMITTED: Effect.OUTDATES,
+    AuditAction.APPROVED: Effect.OUTDATES,
+    AuditAction.REFUSED: Effect.OUTDATES,
+    AuditAction.WITHDRAWN: Effect.OUTDATES,
+    AuditAction.DEFERRED: Effect.OUTDATES,
+    AuditAction.APPLIED: Effect.OUTDATES,
+    AuditAction.STARTED: Effect.OUTDATES,
+    AuditAction.ROLLED_BACK: Effect.OUTDATES,
+    AuditAction.ATTESTED: Effect.OUTDATES,
+    AuditAction.VERIFIED: Effect.OUTDATES,
+    AuditAction.SIGNED_OFF: Effect.OUTDATES,
+    AuditAction.REVIEWED: Effect.OUTDATES,
+    AuditAction.FINISHED: Effect.OUTDATES,
+    AuditAction.UNAUTHORIZED: Effect.OUTDATES,
+    AuditAction.RULES_CHANGED: Effect.OUTDATES,
+    AuditAction.ACCESS_GRANTED: Effect.OUTDATES,
+    AuditAction.ACCESS_ENDED: Effect.OUTDATES,
+    AuditAction.ABORTED: Effect.OUTDATES,
+    AuditAction.TICKET_UPDATED: Effect.OUTDATES,
+    AuditAction.PUT_ON_HOLD: Effect.RESTRICTS,
+    AuditAction.RESUMED: Effect.RESTRICTS,
+    AuditAction.EVIDENCE_FAILED: Effect.RESTRICTS,
+    AuditAction.OVERRIDDEN: Effect.NONE,
+    AuditAction.DRIFT_CORRECTED: Effect.NONE,
+    AuditAction.MEASURED: Effect.NONE,
+    AuditAction.COMPARED: Effect.NONE,
+    AuditAction.RESTORED: Effect.NONE,
+    # These are about the audit trail or the installation, which no backup contains.
+    AuditAction.POLICY_TAMPERED: Effect.NONE,
+    AuditAction.ARCHIVED: Effect.NONE,
+    AuditAction.IMPORTED: Effect.NONE,
+    AuditAction.HELD: Effect.NONE,
+    AuditAction.RELEASED: Effect.NONE,
+}
 
 
 @dataclass(slots=True)
@@ -124,7 +162,7 @@ def describe(spec: AuditRecordSpec) -> str:
 
 def _concerned(spec: AuditRecordSpec) -> Iterator[str]:
     """The UIDs of the objects that are no longer as they were before this record."""
-    if spec.action not in _NO_NEWS:
+    if EFFECTS.get(spec.action, Effect.OUTDATES) is Effect.OUTDATES:
         yield spec.subject.uid
     if spec.action is AuditAction.APPLIED and (change := spec.facts.get("change")):
         yield change["uid"]

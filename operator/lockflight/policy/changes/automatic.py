@@ -45,11 +45,7 @@ def automatic_promotions(
 
     ``promotions`` and ``releases`` are those that ``ApplicationHistory`` selects.
     """
-    if (
-        release.status.digest is None
-        or release.spec.hold is not None
-        or release.metadata.deletion_timestamp is not None
-    ):
+    if release.status.digest is None or release.hold is not None or release.metadata.deletion_timestamp is not None:
         return
     for name, effective in sorted(environments.items()):
         into_environment = [p for p in promotions if p.spec.environment_ref.name == name]
@@ -157,7 +153,7 @@ def environments_to_draft_for(
     No second change is drafted after one was rejected, canceled, or expired. ``promotions`` and ``releases`` are those
     that ``ApplicationHistory`` selects, ``changes`` those of the stack.
     """
-    if release.status.digest is None or release.spec.hold is not None or release.metadata.deletion_timestamp:
+    if release.status.digest is None or release.hold is not None or release.metadata.deletion_timestamp:
         return
     name = release.metadata.name
     requested = {e for change in changes if change.spec.release == name for e in change.spec.environments}

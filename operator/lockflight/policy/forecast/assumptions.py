@@ -135,8 +135,9 @@ def with_passage(release: Release, row: Passage) -> Release:
 def _releases_hold(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot:
     """Hold: the holds on the release and its change are removed."""
     release = s.release
-    if release is not None and release.spec.hold is not None:
-        release = release.with_fields(spec=release.spec.with_fields(hold=None))
+    if release is not None and release.hold is not None:
+        spec, status = release.spec.with_fields(hold=None), release.status.with_fields(earlier_hold=None)
+        release = release.with_fields(spec=spec, status=status)
     changes = tuple(c.with_fields(spec=c.spec.with_fields(hold=None)) for c in s.changes)
     return replace(s, release=release, changes=changes)
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment import ChangeControl, NormalChange
 from lockflight.api.promotion import Action, WaitingFor
@@ -21,7 +21,7 @@ from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
-from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms.commands import create_change_command
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
@@ -217,10 +217,9 @@ def _approved(
         # An approval that the operator has not seen yet was given for the risk in the status, too.
         change = change.with_fields(status=status.with_fields(observed=observed_approvals(change, now)))
     # Approvals count only if the plan that people saw is what would be applied now.
-    plans, whole_change = {row.environment: row.digest for row in status.plans}, inputs.snapshot.bulk_change or change
-    current = plans.get(inputs.effective.name) == plan.digest and status.plan_digest == change_digest(
-        whole_change.status.plans
-    )
+    plans, whole_change = {row.environment: row for row in status.plans}, inputs.snapshot.bulk_change or change
+    is_whole = status.plan_digest == change_digest(whole_change.status.plans)
+    current = is_whole and _is_current(plans.get(inputs.effective.name), plan, inputs.snapshot)
     environment = inputs.effective.name
     already_used = environment in used_environments(change)
     risk = effective_risk(change, {} if already_used else {environment: target_risk(inputs).level})
@@ -251,7 +250,8 @@ def _approved(
     if not current:
         return waiting(
             reasons.PLAN_CHANGED,
-            f"what would be applied has changed since change {name} was last planned: wait until the operator has "
+            f"what would be applied has changed since change {name} was last planned, or its rules have, or a check "
+            "has failed: wait until the operator has "
             f"updated its plan, then approve it again{ignored}",
         )
     if count.expired:
@@ -278,3 +278,12 @@ def _approved(
     until = f", until {local_or_utc(count.until, zone_name(inputs.snapshot.calendar))}" if count.until else ""
     verdict = passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)
     return replace(verdict, approvals=count.counted)
+
+
+def _is_current(approved: ChangePlan | None, plan: Plan, s: Snapshot) -> bool:
+    """Whether the change shows this plan, in its current context."""
+    if approved is None or approved.digest != plan.digest:
+        return False
+    # A deployment that an earlier version began does not wait until its change has a context.
+    began_without = approved.context is None and s.promotion.status.execution is not None
+    return began_without or s.context in (None, approved.context)

@@ -19,7 +19,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return environment_hold
     if inputs.effective.spec.tier is Tier.LOCAL:
         return not_applicable("in tier Local, only a hold on the environment counts")
-    name, hold = inputs.release.metadata.name, inputs.release.spec.hold
+    name, hold = inputs.release.metadata.name, inputs.release.hold
     if hold is not None and not _is_way_out(inputs):
         return waiting(
             reasons.RELEASE_HELD,

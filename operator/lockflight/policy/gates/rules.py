@@ -122,7 +122,7 @@ def rule_digest(rule: RuleObject, promotes_from: Sequence[str] | None = None) ->
 
 
 def baseline_digest(baseline: Environment, identities: Identities) -> str:
-    """The digest that approvals of a baseline refer to. They also approve the chart's values ``identities``."""
+    """The digest that approvals of a baseline refer to. They also cover ``identities`` and ``metricsServers``."""
     return _digest_in_use(baseline, _approved_content(baseline, identities), lambda spec: spec)
 
 
@@ -138,7 +138,22 @@ def _digest_in_use(rule: RuleObject, spec: dict[str, Any], content: Callable[[di
 
 def _approved_content(rule: RuleObject | StandardChange, identities: Identities) -> dict[str, Any]:
     written = identities.as_written()
-    return rule_spec_as_written(rule) | ({"identities": written} if written else {})
+    return rule_spec_as_written(rule) | ({"identities": written} if written else {}) | _changed_servers(rule)
+
+
+def _changed_servers(rule: RuleObject | StandardChange) -> dict[str, Any]:
+    """The metrics servers, unless they are the first that a baseline had: earlier versions did not approve them."""
+    if not isinstance(rule, Environment):
+        return {}
+    servers = list(rule.status.metrics_servers or ())
+    return {} if rule.status.first_metrics_servers in (None, canonical_digest(servers)) else {"metricsServers": servers}
+
+
+def with_metrics_servers(baseline: Environment, servers: list[str]) -> Environment:
+    """The baseline with these metrics servers in its status."""
+    first = baseline.status.first_metrics_servers or (canonical_digest(servers) if servers else None)
+    status = baseline.status.with_fields(metrics_servers=tuple(servers) or None, first_metrics_servers=first)
+    return baseline.with_fields(status=status)
 
 
 def identities_approved_with(rule: RuleObject | StandardChange, digest: str | None) -> Identities:

@@ -87,8 +87,14 @@ def _data(release: Release) -> list[Any]:
 
 
 def change_digest(plans: Sequence[ChangePlan]) -> str:
-    """The digest of all plans of a change. Approvals are bound to it."""
-    return canonical_digest({plan.environment: plan.digest for plan in plans})
+    """The digest of all plans of a change, with their contexts. Approvals are bound to it."""
+    return canonical_digest(
+        {
+            # Earlier versions had no context. Their digest stays for as long as it is the one of their approvals.
+            plan.environment: plan.digest if plan.context == plan.former_context else [plan.digest, plan.context]
+            for plan in plans
+        }
+    )
 
 
 # Paths of fields: readable ones, and JSON pointers, in which ``*`` matches any one segment.

@@ -79,7 +79,7 @@ def digest_before_upgrade(plans: Sequence[ChangePlan]) -> str | None:
     """The digest that a change had before an upgrade; None if it still has that."""
     if not any(plan.former_digest for plan in plans):
         return None
-    return change_digest([plan.with_fields(digest=plan.former_digest or plan.digest) for plan in plans])
+    return change_digest([ChangePlan(environment=p.environment, digest=p.former_digest or p.digest) for p in plans])
 
 
 def lacks_security_impact(change: ChangeRequest) -> bool:

@@ -123,7 +123,7 @@ async def _hold_form(visit: Visit, values: Values, *, holds: bool) -> Form:
 
     def prepare(app: PageSession) -> Action:
         release = get(app, Release, name)
-        application, held = release.spec.application, release.spec.hold
+        application, held = release.spec.application, release.hold
         back = actions.pipeline_of(visit, stack, application)
 
         def write(app: PageSession, values: Values) -> str:

@@ -28,6 +28,7 @@ from lockflight.policy.audit.archive import (
 from lockflight.policy.audit.chain import (
     DELETED_RULE_KEY,
     RULE_KINDS,
+    STATE_ACTIONS,
     AuditEntry,
     Head,
     SealedRule,
@@ -90,7 +91,7 @@ class _Chain:
         self.first = min(self.first or spec.sequence, spec.sequence)
         if spec.sequence > self.head.sequence:
             self.head = head_of(spec)
-        if spec.action is AuditAction.RULES_CHANGED:
+        if spec.action in STATE_ACTIONS:
             key = (subject.kind, subject.namespace, subject.name)
             previous = self.rules.get(key)
             if previous is None or previous.sequence < spec.sequence:

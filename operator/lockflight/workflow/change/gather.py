@@ -17,10 +17,11 @@ from lockflight.api.changerequest import (
 from lockflight.api.common import ChangeType
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
-from lockflight.api.failures import MAX_REPLACED_FAILURES, ReplacedFailure
+from lockflight.api.failures import MAX_REPLACED_FAILURES
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.policy.approvals.context import known_failures
 from lockflight.policy.approvals.decisions import change_approvals, pattern_approvals
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
@@ -43,6 +44,7 @@ from lockflight.workflow.change.assess import Assessment as EnvironmentAssessmen
 from lockflight.workflow.change.assess import add_field_changes
 from lockflight.workflow.change.assess import assess as assess_target
 from lockflight.workflow.change.authorized import gather_targets
+from lockflight.workflow.change.context import with_contexts
 from lockflight.workflow.change.coverage import covered_releases
 from lockflight.workflow.change.debts import settle_debts
 from lockflight.workflow.gather import rule_objects, selftest
@@ -114,10 +116,17 @@ async def with_plans(
     kept_environments: Collection[str] = (),
 ) -> tuple[ChangeRequest, tuple[str, ...]]:
     """The change with its current plans and what it covers in the status, and why some plans cannot be made."""
+    if _was_rejected(change):
+        # A new plan must not overtake a rejection that the operator has not seen yet.
+        return change, ()
+    releases, promotions = _deployed_releases(deps, change)
+    failures = known_failures(change, releases, promotions)
+    change = change.with_fields(status=change.status.with_fields(known_failures=failures or None))
     plans, problems = plans_of(change, release, assessed, effective_environments, kept_environments)
     plans = await add_field_changes(deps, change, plans, assessed)
     stored = change.status.plans if change.status.observed_generation == change.metadata.generation else ()
     plans = _with_last_known(plans, stored, assessed, change.spec.environments)
+    plans = await with_contexts(deps, change, plans, effective_environments)
     unplanned = set(assessed) - {plan.environment for plan in plans}
     is_known = bool(plans) and not other_problems and not (problems and (unplanned or not assessed))
     digest, problems = change_digest(plans) if is_known else None, (*other_problems, *problems)
@@ -126,11 +135,12 @@ async def with_plans(
         change = change.with_fields(
             status=change.status.with_fields(observed=observed_approvals(change, deps.clock.now()))
         )
+    replaced = tuple(each for deployed in releases for each in replaced_failures(deployed, promotions))
     status = change.status.with_fields(
         plans=plans,
         plan_digest=digest,
         covers=covered_releases(deps, change, assessed),
-        replaced_failures=_replaced_failures(deps, change),
+        replaced_failures=replaced[:MAX_REPLACED_FAILURES],
     )
     return change.with_fields(status=status), problems
 
@@ -161,17 +171,21 @@ def with_later_rollbacks(deps: Deps, change: ChangeRequest, releases: Mapping[st
     return change.with_fields(status=change.status.with_fields(used_by=tuple(map(marked, change.status.used_by))))
 
 
-def _replaced_failures(deps: Deps, change: ChangeRequest) -> tuple[ReplacedFailure, ...]:
-    """The failures that were replaced for the releases that the change deploys."""
+def _was_rejected(change: ChangeRequest) -> bool:
+    """Whether somebody has rejected the plan in its status."""
+    rejected = {(each.generation, each.plan_digest) for each in change.status.approvals if each.decision == "Rejected"}
+    return change.status.plan_digest is not None and (change.metadata.generation, change.status.plan_digest) in rejected
+
+
+def _deployed_releases(deps: Deps, change: ChangeRequest) -> tuple[list[Release], list[Promotion]]:
+    """The releases that the change deploys, and their promotions."""
     names = [(row.stack, row.name) for row in change.spec.releases or ()]
     if change.spec.release and not change.spec.removes:
         names.append((change.metadata.namespace, change.spec.release))
-    replaced: list[ReplacedFailure] = []
-    for stack, name in names:
-        if release := deps.store.get(Release, stack, name):
-            promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
-            replaced += replaced_failures(release, promotions)
-    return tuple(replaced[:MAX_REPLACED_FAILURES])
+    releases = [release for name in names if (release := deps.store.get(Release, *name))]
+    return releases, [
+        each for name in names for each in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, *name)
+    ]
 
 
 def irreversible_in(

@@ -20,6 +20,7 @@ from lockflight.api.kinds import AnyObject, Living
 from lockflight.api.promotion import Action, Promotion, PromotionSpec, WaveStatus
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.access.selftest import AdmissionStatus
+from lockflight.policy.approvals.context import context_digest, known_failures
 from lockflight.policy.approvals.decisions import questions
 from lockflight.policy.approvals.evidence import attestations_to_verify
 from lockflight.policy.changes.risk import running_digest
@@ -300,7 +301,7 @@ async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, c
     If the environment has several clusters, all of them are read before the first deployment, and the current one
     (or ``cluster``) afterwards.
     """
-    snapshot = await _add_rights(deps, build_snapshot(deps, objects), fresh=read_again)
+    snapshot = await _add_rights(deps, _with_context(deps, build_snapshot(deps, objects)), fresh=read_again)
     environment, status = snapshot.environment, snapshot.promotion.status
     if environment is None or not (environment.clusters or status.waves):
         return await _read_target(deps, snapshot, read_again=read_again)
@@ -320,6 +321,13 @@ async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, c
     return _with_common_plan(
         read, tuple(w.with_fields(plan_digest=own_digest) if w.cluster == current else w for w in status.waves)
     )
+
+
+def _with_context(deps: Deps, s: Snapshot) -> Snapshot:
+    if s.change is None or s.release is None or s.effective is None:
+        return s
+    failures = known_failures(s.change, [s.release], s.upstream_promotions)
+    return replace(s, context=context_digest(s.effective.spec, s.stack, deps.options.metrics_servers, failures))
 
 
 async def _read_clusters(deps: Deps, snapshot: Snapshot, environment: Environment, *, read_again: bool) -> Gathered:

@@ -462,7 +462,10 @@ async def plan_from_history(
 
 
 def rules_of(effective: EffectiveEnvironment, cluster: str = "") -> Mapping[str, Any]:
-    """The environment's rules on which decisions about one of its clusters rely."""
+    """The environment's rules on which decisions about one of its clusters rely.
+
+    Adding one here changes the digests of running deployments: add it to ``RULES_IN_CONTEXT`` instead.
+    """
     return {
         "promotesFrom": list(effective.promotes_from),
         **effective.spec.model_dump(

@@ -297,7 +297,7 @@ def _of_status(obj: AnyObject) -> object:
         case FreezeWindow():
             return obj.status.lifted_at, obj.status.approvals, obj.status.governance
         case Environment():
-            return obj.status.approvals, obj.status.governance, invalid_queries(obj)
+            return obj.status.approvals, obj.status.governance, obj.status.metrics_servers, invalid_queries(obj)
         case ReleaseCalendar():
             return obj.status.approvals, obj.status.governance
         case Cluster():

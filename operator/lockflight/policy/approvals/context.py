@@ -1,0 +1,60 @@
+"""What approvers of a change rely on besides what would be applied: how it is watched, and what has failed.
+
+The context of each plan is part of the change's digest, so approvals end with it. See ADR 0217.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from typing import Any, Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.failures import MAX_KNOWN_FAILURES
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.policy.analysis.rules import metric_rules
+from lockflight.policy.analysis.servers import MetricsServer, describe_servers
+from lockflight.policy.approvals.failures import evidence_failures
+from lockflight.policy.terms.digests import canonical_digest
+
+RULES_IN_CONTEXT: Final[dict[str, Any]] = {
+    "soak_metrics": True,
+    "watch": True,
+    "canary": True,
+    "calendar_ref": True,
+    "target": {"pause_between_clusters"},
+}
+"""The fields of an environment that the context covers. Those of the plan are in ``planning.rules_of``."""
+
+
+def context_digest(spec: EnvironmentSpec, stack: str, servers: Sequence[MetricsServer], failures: Iterable[str]) -> str:
+    """The context of a plan for an environment of ``stack``. ``failures`` are those of ``known_failures``."""
+    rules = spec.model_dump(mode="json", by_alias=True, exclude_none=True, include=RULES_IN_CONTEXT)
+    asked = {rule.server for _, rule in metric_rules(spec)}
+    return canonical_digest(
+        {
+            "rules": {name: rule for name, rule in rules.items() if rule},
+            "servers": describe_servers((server for server in servers if server.name in asked), stack),
+            "failures": sorted(failure for failure in failures if failure.partition("/")[0] == stack),
+        }
+    )
+
+
+def known_failures(
+    change: ChangeRequest, releases: Iterable[Release], promotions: Collection[Promotion]
+) -> tuple[str, ...]:
+    """All failures that were ever reported for the releases of a change, as ``stack/id``, replaced or not.
+
+    Those of a promotion to the change's own environments are left out: the change allows another attempt.
+    """
+    if change.spec.removes:
+        return ()
+    failures = [
+        f"{release.metadata.namespace}/{each.id}" for release in releases for each in evidence_failures(release)
+    ]
+    own = {name.rpartition("/")[2] for name in change.spec.environments}
+    for promotion in promotions:
+        has_ended = promotion.status.phase is not None and promotion.status.phase.final
+        has_failed = any(entry.result == "Failed" for entry in promotion.status.attestations)
+        if has_ended and has_failed and promotion.spec.environment_ref.name not in own:
+            failures.append(f"{promotion.metadata.namespace}/{promotion.metadata.uid}")
+    return tuple(dict.fromkeys((*(change.status.known_failures or ()), *sorted(failures))))[-MAX_KNOWN_FAILURES:]

@@ -1,0 +1,60 @@
+"""What the audit trail keeps against a release, so that neither creating it again nor a restore removes it."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject
+from lockflight.api.common import Reason
+from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
+from lockflight.api.release import Release
+from lockflight.policy.approvals.failures import evidence_failures
+from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.plan import short_digest
+
+RELEASE_DIGEST_KIND: Final = "ReleaseDigest"
+
+
+def digest_subject(release: Release) -> AuditSubject:
+    """The subject of records about the content of a release, whichever object has it."""
+    name = short_digest(canonical_digest([release.spec.application, release.status.digest]))[:32]
+    return AuditSubject(kind=RELEASE_DIGEST_KIND, namespace=release.metadata.namespace, name=name, uid=name)
+
+
+def recorded_failures(last: AuditRecordSpec | None) -> tuple[EvidenceFailure, ...]:
+    """The failures in the last record of a release digest."""
+    return tuple(map(EvidenceFailure.model_validate, last.facts.get("failures", ()))) if last is not None else ()
+
+
+def failures_entry(release: Release, last: AuditRecordSpec | None) -> AuditEntry | None:
+    """The audit entry with all failures of the release's digest; None if ``last``, its last record, has them."""
+    recorded = recorded_failures(last)
+    failures = {each.id: each for each in recorded}
+    for each in evidence_failures(release):
+        if failures.setdefault(each.id, each).replaced_by is None:
+            failures[each.id] = each
+    if tuple(failures.values()) == recorded:
+        return None
+    facts: Mapping[str, Any] = {
+        "release": release.metadata.name,
+        "application": release.spec.application,
+        "releaseDigest": release.status.digest,
+        "failures": [each.dump() for each in failures.values()],
+    }
+    key = f"after/{last.sequence if last is not None else 0}"
+    return AuditEntry(AuditAction.EVIDENCE_FAILED, digest_subject(release), key=key, facts=facts)
+
+
+def with_earlier_failures(release: Release, failures: Iterable[EvidenceFailure]) -> Release:
+    """The release with those failures that it does not know. Of too many, replaced ones are left out."""
+    known = {each.id for each in evidence_failures(release)}
+    earlier = [*(release.status.earlier_failures or ()), *(each for each in failures if each.id not in known)]
+    kept = sorted(earlier, key=lambda each: each.replaced_by is None)[-MAX_EARLIER_FAILURES:]
+    return release.with_fields(status=release.status.with_fields(earlier_failures=tuple(kept) or None))
+
+
+def recorded_hold(last: AuditRecordSpec | None) -> Reason | None:
+    """The hold that stands after this record of a release."""
+    if last is None or last.action is not AuditAction.PUT_ON_HOLD:
+        return None
+    return Reason(reason=last.facts.get("comment") or "on hold according to the audit trail")

@@ -1,0 +1,79 @@
+"""Give the plans of a change their context, without voiding approvals from before there was one."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from pydantic import ValidationError
+
+from lockflight.api.auditrecord import ACTION_LABEL, AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.changerequest import ChangePlan, ChangeRequest
+from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.policy.approvals.context import context_digest
+from lockflight.policy.changes.change import current_uses
+from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.workflow.runtime.deps import Deps
+
+
+async def with_contexts(
+    deps: Deps, change: ChangeRequest, plans: Sequence[ChangePlan], environments: Mapping[str, EffectiveEnvironment]
+) -> tuple[ChangePlan, ...]:
+    """``plans`` with their current context. Where the change is finished, it stays as it was. Raises PortError."""
+    status, servers = change.status, deps.options.metrics_servers
+    failures = status.known_failures or ()
+    promotions = tuple(filter(None, (deps.store.promotion(use.promotion_uid) for use in status.used_by)))
+    finished = {use.environment for use in current_uses(change, promotions) if use.finished}
+    stored = {plan.environment: plan for plan in status.plans}
+
+    async def with_context(plan: ChangePlan) -> ChangePlan:
+        before, effective = stored.get(plan.environment), environments.get(plan.environment)
+        former = before.former_context if before is not None else None
+        if effective is None or plan.environment in finished:
+            return plan.with_fields(context=before.context if before is not None else None, former_context=former)
+        stack = plan.environment.rpartition("/")[0] or change.metadata.namespace
+        if status.observed_generation != change.metadata.generation:
+            former = None
+        elif before is not None and before.context is None:
+            former = context_digest(
+                await _rules_when_approved(deps, change, stack, effective), stack, servers, failures
+            )
+        return plan.with_fields(context=context_digest(effective.spec, stack, servers, failures), former_context=former)
+
+    return tuple([await with_context(plan) for plan in plans])
+
+
+async def _rules_when_approved(
+    deps: Deps, change: ChangeRequest, stack: str, effective: EffectiveEnvironment
+) -> EnvironmentSpec:
+    """The rules at the first approval of the stored plan, as far as the audit trail in the cluster shows them."""
+    environment, baseline = deps.store.get(Environment, stack, effective.name), effective.baseline
+    was_edited = any(each.metadata.generation > 1 for each in (environment, baseline) if each is not None)
+    if environment is None or not (was_edited and change.status.approvals):
+        return effective.spec
+    version = change.metadata.uid, change.metadata.generation, change.status.plan_digest
+    approvals = (
+        spec
+        for spec in await _records(deps, AuditAction.APPROVED)
+        if (spec.subject.uid, spec.facts.get("generation"), spec.facts.get("planDigest")) == version
+    )
+    first = next(approvals, None)
+    if first is None:
+        return effective.spec
+    earlier = {
+        spec.subject.uid: spec.facts["spec"]
+        for spec in await _records(deps, AuditAction.RULES_CHANGED)
+        if "spec" in spec.facts
+        and (spec.sequence < first.sequence if spec.stack == first.stack else spec.at <= first.at)
+    }
+
+    def as_approved(rule: Environment) -> Environment:
+        with suppress(KeyError, ValidationError):
+            return rule.with_fields(spec=EnvironmentSpec.model_validate(earlier[rule.metadata.uid]))
+        return rule
+
+    return merge_baseline(as_approved(environment), baseline and as_approved(baseline), ()).spec
+
+
+async def _records(deps: Deps, action: AuditAction) -> list[AuditRecordSpec]:
+    records = await deps.hub.list("AuditRecord", deps.options.root_namespace, f"{ACTION_LABEL}={action}")
+    return sorted((each.spec for each in records if isinstance(each, AuditRecord)), key=lambda spec: spec.sequence)

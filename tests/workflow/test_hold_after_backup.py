@@ -1,0 +1,48 @@
+"""A restore must not lift a hold that the archive has a record of."""
+
+import pytest
+
+from lockflight.api.auditrecord import AuditAction
+from lockflight.policy.backup.proof import EFFECTS
+from tests.workflow.hubs import backed_up_hub
+
+
+async def test_a_hold_from_after_the_backup_survives_the_restore():
+    old = await backed_up_hub()
+    await old.edit("Release", "payments-1.1.0", hold={"reason": "corrupts the ledger"})
+    await old.settle()
+    new = await old.lose()
+    await new.restore()
+    await new.resume()
+    assert [r.spec.action for r in new.records(AuditAction.PUT_ON_HOLD, AuditAction.RESUMED)] == ["PutOnHold"]
+
+    promotion = await new.promote("payments-1.1.0", "production")
+    await new.settle()
+
+    assert await new.phase(promotion) == "OnHold"
+
+
+def test_a_restore_knows_what_each_audit_action_means():
+    assert set(EFFECTS) == set(AuditAction)
+
+
+@pytest.mark.parametrize("was_ended", [False, True])
+async def test_holds_are_still_recorded_after_the_restore(was_ended):
+    old = await backed_up_hub()
+    for hold in [{"reason": "first"}, None] if was_ended else [{"reason": "first"}]:
+        await old.edit("Release", "payments-1.1.0", hold=hold)
+        await old.settle()
+    new = await old.lose()
+    await new.restore()
+    await new.resume()
+    assert ("hold" not in (await new.raw("Release", "payments-1.1.0"))["spec"]) == was_ended
+    assert (
+        "put on hold after the backup" in str([r.spec.facts for r in new.records(AuditAction.RESTORED)])
+    ) != was_ended
+
+    for hold in (None, {"reason": "second"}):
+        await new.edit("Release", "payments-1.1.0", hold=hold)
+        await new.settle()
+
+    records = new.records(AuditAction.PUT_ON_HOLD, AuditAction.RESUMED)
+    assert [r.spec.facts.get("comment") for r in records] == ["first", None, "second"]
