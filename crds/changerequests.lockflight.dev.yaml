@@ -746,6 +746,14 @@ spec:
                       description: Optional comment.
                       maxLength: 1024
                       type: string
+                    confirms:
+                      description: 'With Approved, on a change: the indexes of earlier approvals in this role whose condition
+                        is met.'
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     decision:
                       description: Approved, Rejected, or Withdrawn, which retracts the person's own entry.
                       enum:
@@ -1192,6 +1200,10 @@ spec:
                 description: The command that approves this change.
                 maxLength: 2048
                 type: string
+              howToConfirm:
+                description: The command that confirms the first of unmetConditions.
+                maxLength: 2048
+                type: string
               inUse:
                 description: True in phases Implement and Review. The change cannot be deleted then.
                 type: boolean
@@ -1280,6 +1292,9 @@ spec:
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
+                    enforcesCondition:
+                      description: 'true: its condition has to be confirmed. Conditions that older operators saw are notes.'
+                      type: boolean
                     index:
                       description: Index of the entry in approvals, starting at 0.
                       format: int64
@@ -2059,6 +2074,42 @@ spec:
                   - message
                   type: object
                 maxItems: 64
+                type: array
+              unmetConditions:
+                description: Conditions of approvals that nobody has confirmed yet. Nothing starts until then.
+                items:
+                  description: The condition of an approval. Nothing starts under the change until somebody with that
+                    role confirms it.
+                  properties:
+                    by:
+                      description: Person who set it.
+                      maxLength: 253
+                      type: string
+                    confirmedBy:
+                      description: Person who confirmed that it is met.
+                      maxLength: 253
+                      type: string
+                    index:
+                      description: Index of the entry in the approvals of the change, starting at 0.
+                      format: int64
+                      type: integer
+                    role:
+                      description: The role in which it was set, and has to be confirmed.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    text:
+                      description: The condition.
+                      maxLength: 1024
+                      type: string
+                  required:
+                  - index
+                  - role
+                  - by
+                  - text
+                  type: object
+                maxItems: 32
                 type: array
               usedBy:
                 description: An environment that a promotion changed under this approval.

@@ -280,6 +280,10 @@ spec:
                           description: The condition under which it was given.
                           maxLength: 1024
                           type: string
+                        confirmedBy:
+                          description: Person who confirmed that the condition is met.
+                          maxLength: 253
+                          type: string
                         index:
                           description: Index of the entry in the approvals of the change, starting at 0.
                           format: int64
@@ -318,6 +322,42 @@ spec:
                     - Normal
                     - Emergency
                     type: string
+                  conditions:
+                    description: The conditions that were confirmed, also those of approvals that no longer counted.
+                    items:
+                      description: The condition of an approval. Nothing starts under the change until somebody with that
+                        role confirms it.
+                      properties:
+                        by:
+                          description: Person who set it.
+                          maxLength: 253
+                          type: string
+                        confirmedBy:
+                          description: Person who confirmed that it is met.
+                          maxLength: 253
+                          type: string
+                        index:
+                          description: Index of the entry in the approvals of the change, starting at 0.
+                          format: int64
+                          type: integer
+                        role:
+                          description: The role in which it was set, and has to be confirmed.
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        text:
+                          description: The condition.
+                          maxLength: 1024
+                          type: string
+                      required:
+                      - index
+                      - role
+                      - by
+                      - text
+                      type: object
+                    maxItems: 32
+                    type: array
                   freezes:
                     description: Active freezes that did not stop it.
                     items:

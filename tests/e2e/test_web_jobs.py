@@ -144,6 +144,8 @@ def test_five_jobs_without_a_terminal(stack: Stack, background: Background, chro
     bob.act(change, "Defer", typed={"Comment": "Who tells the branches?"}, max_clicks=3)
     alice.act(change, "Approve", typed={"Condition": "Tell the branches first"}, max_clicks=3)
     bob.act(change, "Approve", max_clicks=3)
+    stack.wait_for_gate(f"{app}-1.0.0-production", "ChangeControl", "ConditionUnmet")
+    alice.act(change, "Confirm that it is met", max_clicks=3)
     stack.wait_for_phase(f"{app}-1.0.0-production", "Succeeded")
     alice.act(change, "Successful", typed={"Summary": "No complaints"}, max_clicks=3)
     assert "Tell the branches first" in text_of(alice.download("CAB", "Minutes as PDF"))

@@ -4,6 +4,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from lockflight.api.approval_conditions import ApprovalConditions
 from lockflight.api.change_records import Incident
 from lockflight.api.common import ChangeType, Comment, Label, ObjectName, Schema
 from lockflight.api.tickets import TicketKey
@@ -21,6 +22,7 @@ class CountedApproval(Schema):
     on_behalf_of: ObjectName | None = Field(None, description="Person who decided, if that is somebody else.")
     ticket: TicketKey | None = Field(None, description="Key of the ticket from which the connector relayed it.")
     condition: Comment | None = Field(None, description="The condition under which it was given.")
+    confirmed_by: ObjectName | None = Field(None, description="Person who confirmed that the condition is met.")
 
 
 class PassedFreeze(Schema):
@@ -42,6 +44,9 @@ class Authorization(Schema):
     )
     approvals: Annotated[tuple[CountedApproval, ...], Field(max_length=32)] | None = Field(
         None, description="The approvals that counted. Absent for the rollback of what an older operator deployed."
+    )
+    conditions: ApprovalConditions | None = Field(
+        None, description="The conditions that were confirmed, also those of approvals that no longer counted."
     )
     freezes: Annotated[tuple[PassedFreeze, ...], Field(max_length=64)] = Field(
         (), description="Active freezes that did not stop it."

@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 from pydantic import ConfigDict, Field
 
 from lockflight.api import legacy
+from lockflight.api.approval_conditions import ApprovalConditions
 from lockflight.api.authorization import ApprovalIndexes
 from lockflight.api.ballots import (
     MissingStatement,
@@ -395,6 +396,10 @@ class Approval(Decision):
     ticket: TicketKey | None = Field(
         None, description="Key in status.tickets of the ticket in which it was decided. Only the connector can set it."
     )
+    confirms: Annotated[tuple[int, ...], Field(max_length=32)] | None = Field(
+        None,
+        description="With Approved, on a change: the indexes of earlier approvals in this role whose condition is met.",
+    )
 
 
 class Observed(Schema):
@@ -404,6 +409,9 @@ class Observed(Schema):
     at: Time = Field(description="When the entry was first seen.")
     risk: RiskLevel | None = Field(None, description="Risk of the change at that time.")
     base: Digest | None = Field(None, description="Digest of what was running in the targets at that time.")
+    enforces_condition: bool | None = Field(
+        None, description="true: its condition has to be confirmed. Conditions that older operators saw are notes."
+    )
 
 
 class FieldChange(Schema):
@@ -631,6 +639,12 @@ class ChangeRequestStatus(Schema):
         None, description="The roles that are asked now, with the number of approvals that each still lacks."
     )
     uncounted_approvals: UncountedDecisions | None = Field(None, description="Approvals that do not count, and why.")
+    unmet_conditions: ApprovalConditions | None = Field(
+        None, description="Conditions of approvals that nobody has confirmed yet. Nothing starts until then."
+    )
+    how_to_confirm: Annotated[str, Field(max_length=2048)] | None = Field(
+        None, description="The command that confirms the first of unmetConditions."
+    )
     missing_statements: Annotated[tuple[MissingStatement, ...], Field(max_length=16)] | None = Field(
         None, description="What the requester has to add first. Nobody is asked to approve until then."
     )

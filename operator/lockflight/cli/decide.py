@@ -38,6 +38,7 @@ from lockflight.cli.objects import create, edit, first_problem, get, parse, sign
 from lockflight.cli.options import (
     RoleType,
     behalf_option,
+    change_argument,
     changes_argument,
     comment_option,
     confirm,
@@ -48,6 +49,7 @@ from lockflight.cli.options import (
 )
 from lockflight.cli.stack_objects import readable_objects, zone_of_stack
 from lockflight.insight.decisions import Choice, comment_with_condition, decision_fields
+from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.gates.rules import changes_since_approval
 from lockflight.policy.terms.persons import Kind as NameKind
 from lockflight.policy.terms.persons import persons_of
@@ -83,6 +85,8 @@ class DecisionOptions:
     condition: str | None = None
     plan: str | None = None
     """The digest of the plan that was decided on, if that was earlier or elsewhere."""
+    confirms: Sequence[int] = ()
+    """The indexes of the approvals whose condition is confirmed."""
 
     @property
     def text(self) -> str | None:
@@ -91,7 +95,7 @@ class DecisionOptions:
 
 
 condition_option = click.option(
-    "--condition", metavar="TEXT", help="Approve under this condition, which the change and the minutes show."
+    "--condition", metavar="TEXT", help="Approve under this condition. Nothing starts until it is confirmed."
 )
 _plan_option = click.option(
     "--plan",
@@ -129,7 +133,9 @@ def decide(
     if not confirm(app, f"{question} as {options.role}, plan {output.short(subject.digest)}?", yes=options.yes):
         output.note(f"{subject.name}: nothing was changed")
         return None
-    fields = decision_fields(options.role, decision, subject.digest, options.text, options.on_behalf_of)
+    fields = decision_fields(
+        options.role, decision, subject.digest, options.text, options.on_behalf_of, options.confirms
+    )
     entry = signed_entry(app, subject.generation, **fields)
     written = app.api.append(subject.kind, app.namespace, subject.name, subject.field, entry)
     if not app.as_data:
@@ -210,6 +216,8 @@ def _change(app: App, name: str, decision: Decision, zone: Callable[[], ZoneInfo
         views.show_change_diff(views.read_change_diff(app, change), zone())
         for statement in (status.missing_statements or ()) if decision == "Approved" else ():
             output.note(f"{name} is not complete, and an edit voids your approval: {statement.message}")
+        for each in status.unmet_conditions or ():
+            output.line(f"condition {each.index} of {each.by} ({each.role}), not confirmed yet: {each.text}")
         click.echo()
 
     return Subject(CHANGE_REQUEST, name, generation, status.plan_digest, show)
@@ -244,6 +252,38 @@ approve = _on_changes(
 )
 reject = _on_changes("reject", "Rejected", "Reject changes; a rejection is final.")
 withdraw = _on_changes("withdraw", "Withdrawn", "Withdraw your approval of changes.")
+
+
+@click.command("confirm", cls=Command)
+@change_argument
+@role_option
+@click.option(
+    "--only", type=click.IntRange(min=0), metavar="NUMBER", help="Confirm only the condition with this number."
+)
+@comment_option
+@behalf_option
+@_plan_option
+@yes_option
+@command_options
+@pass_app
+def confirm_conditions(app: App, /, *, change: str, role: str, only: int | None, **given: Any) -> None:
+    """Confirm that the conditions of a change's approvals are met.
+
+    Shows the change and its conditions, and asks. You need the role in which they were set. A confirmation is also
+    your approval of the plan shown.
+    """
+    unmet = get(app, ChangeRequest, change).status.unmet_conditions or ()
+    chosen = [each for each in unmet if each.role == role and only in (None, each.index)]
+    if not chosen:
+        others = "; ".join(f"number {each.index} for role {each.role}: {each.text}" for each in unmet)
+        msg = f"change {change} has no such condition to confirm: {f'it has {others}' if others else 'none is open'}"
+        raise CliError(msg)
+    subject = _change(app, change, "Approved", partial(zone_of_stack, app))
+    options = DecisionOptions(role, confirms=[each.index for each in chosen], **given)
+    question = f"Confirm {list_conditions(chosen)}, and approve {change}"
+    written = decide(app, subject, "Approved", options, question=question, result="confirmed")
+    if app.as_data and written is not None:
+        output.show_data(app, written)
 
 
 @click.group(cls=Group)

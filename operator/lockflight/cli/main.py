@@ -47,6 +47,7 @@ ENTRIES = {
     "wait": _own("changelife", "wait", "Wait until a change may be carried out. Meant for pipelines."),
     "diff": _own("views", "diff", "Show exactly what a change would modify. This is what gets approved."),
     "approve": _own("decide", "approve", "Approve changes."),
+    "confirm": _own("decide", "confirm_conditions", "Confirm that the conditions of a change's approvals are met."),
     "reject": _own("decide", "reject", "Reject changes; a rejection is final."),
     "withdraw": _own("decide", "withdraw", "Withdraw your approval of changes."),
     "rule": _own(

@@ -7,7 +7,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.insight.views.drift import drift_in
-from lockflight.policy.changes.lifecycle import CONDITION
+from lockflight.policy.approvals.conditions import CONDITION
 from lockflight.policy.changes.unauthorized import record_name
 
 Choice = Literal["Approved", "Rejected", "Withdrawn", "Deferred"]
@@ -20,7 +20,12 @@ def comment_with_condition(condition: str | None, comment: str | None) -> str | 
 
 
 def decision_fields(
-    role: str, choice: str, plan_digest: str, comment: str | None, on_behalf_of: str | None = None
+    role: str,
+    choice: str,
+    plan_digest: str,
+    comment: str | None,
+    on_behalf_of: str | None = None,
+    confirms: Sequence[int] = (),
 ) -> dict[str, Any]:
     """An entry for approvals or sign-offs, still unsigned. A deferral withdraws the person's own approval, if any."""
     return {
@@ -30,6 +35,7 @@ def decision_fields(
         "comment": comment,
         "onBehalfOf": on_behalf_of,
         "planDigest": plan_digest,
+        **({"confirms": list(confirms)} if confirms else {}),
     }
 
 

@@ -48,6 +48,7 @@ class Given:
     digest: str
     generation: int
     condition: str = ""
+    confirms: tuple[int, ...] = ()
 
     @property
     def text(self) -> str:
@@ -127,11 +128,12 @@ def given(form: MultiDictProxy[Any], digest: str, generation: str) -> Given:
     if not role or decision not in DECISIONS or not digest:
         raise web.HTTPBadRequest(text=INCOMPLETE)
     comment, condition = text_of(form, "comment"), text_of(form, "condition")
-    return Given(role, decision, comment, digest, generation_of(generation), condition)
+    confirms = tuple(map(generation_of, texts_of(form, "confirms"))) if decision == "Approved" else ()
+    return Given(role, decision, comment, digest, generation_of(generation), condition, confirms)
 
 
 def generation_of(text: str) -> int:
-    """The generation in a form. Raises HTTPBadRequest."""
+    """The generation, or another number, in a form. Raises HTTPBadRequest."""
     if not (text.isdecimal() and len(text) < 18):
         raise web.HTTPBadRequest(text=INCOMPLETE)
     return int(text)
@@ -149,7 +151,7 @@ def texts_of(form: MultiDictProxy[Any], name: str) -> list[str]:
 
 async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, given: Given) -> Mapping[str, Any]:
     """Append the decision, and return the object as the API server stored it. Raises PortError."""
-    fields = decision_fields(given.role, given.decision, given.digest, given.text)
+    fields = decision_fields(given.role, given.decision, given.digest, given.text, confirms=given.confirms)
     return await append(visit, kind, namespace, name, field, given.generation, fields)
 
 

@@ -1,5 +1,6 @@
 """`cab agenda|approve|minutes`: thirty changes in one meeting, each entry bound to its own plan."""
 
+import json
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
@@ -109,6 +110,20 @@ def test_minutes_list_decisions_with_author_and_plan() -> None:
     assert "| Approved | alice | fine |" in found.stdout
     for text in ("chg-1", "Approved", "cab", "alice", "bob", "sha256:bbbbbbbbbbbb"):
         assert text in row, text
+
+
+def test_conditions_are_confirmed_in_their_role() -> None:
+    unmet = [
+        {"index": n, "role": role, "by": "bob", "text": f"step {n}"} for n, role in enumerate(("cab", "ciso", "cab"))
+    ]
+    server = api(change("chg-1", unmetConditions=unmet))
+    refused = run(server, "confirm", "chg-1", "--role", "cab", "--only", "1", "--yes")
+    assert refused.exit_code != 0
+    assert "number 1 for role ciso: step 1" in refused.stderr
+
+    confirmed = run(server, "confirm", "chg-1", "--role", "cab", "--yes", "-o", "json")
+    (entry,) = json.loads(confirmed.stdout)["status"]["approvals"]
+    assert (entry["decision"], entry["confirms"], entry["planDigest"]) == ("Approved", [0, 2], OTHER)
 
 
 def test_minutes_have_attendance_conditions_and_deferred_items() -> None:

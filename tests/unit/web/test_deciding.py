@@ -70,6 +70,18 @@ async def test_an_approval_can_have_a_condition(api: KubeApi, opened: Open) -> N
     assert entries(api)[0]["comment"] == "Condition: after the backup; ok"
 
 
+async def test_only_those_with_its_role_are_offered_to_confirm_a_condition(api: KubeApi, opened: Open) -> None:
+    stored = api.get("ChangeRequest", "payments", "chg-1042")
+    stored["status"]["unmetConditions"] = [{"index": 0, "role": "cab", "by": "bob", "text": "after the backup"}]
+    page = await (await (await opened("jo")).get(BASE + CHANGE)).text()
+    assert "after the backup" in page
+    assert 'name="confirms"' not in page
+    alice = await opened("alice")
+    assert '<input type="hidden" name="confirms" value="0">' in await (await alice.get(BASE + CHANGE)).text()
+    await post(alice, CHANGE, decision="Approved", digest=PLAN, confirms="0")
+    assert [entries(api)[-1][key] for key in ("by", "decision", "confirms")] == ["alice", "Approved", [0]]
+
+
 @pytest.mark.parametrize(
     ("form", "field"),
     [

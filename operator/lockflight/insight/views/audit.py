@@ -348,6 +348,11 @@ def _what(record: AuditRecord) -> str:
             return f"{facts.get('release')}: {', '.join(dict.fromkeys(results))}"
         case AuditAction.REVIEWED:
             return f"{facts.get('outcome')}: {facts.get('summary')}"
+        case AuditAction.APPROVED if "confirms" in facts:
+            confirmed = (
+                f"as {facts.get('role')}, confirms the condition of approval {', '.join(map(str, facts['confirms']))}"
+            )
+            return ": ".join(filter(None, (confirmed, facts.get("comment"))))
         case _:
             return ": ".join(filter(None, (f"as {facts['role']}" if "role" in facts else "", facts.get("comment"))))
 

@@ -14,7 +14,8 @@ from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import Document, document, section, table
 from lockflight.insight.population import decider
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
-from lockflight.policy.changes.lifecycle import CONDITION, roles_required
+from lockflight.policy.approvals.conditions import condition_of
+from lockflight.policy.changes.lifecycle import roles_required
 
 _STATES: Final = {
     ChangePhase.NEW: "raised",
@@ -117,11 +118,7 @@ def _on(instant: datetime, zone: ZoneInfo) -> date:
 
 def conditions(decided: Iterable[Decision]) -> list[tuple[str, str, str]]:
     """Change, condition, and who set it."""
-    return [
-        (d.name, (d.entry.comment or "").removeprefix(CONDITION), d.entry.by or "?")
-        for d in decided
-        if (d.entry.comment or "").startswith(CONDITION)
-    ]
+    return [(d.name, text, d.entry.by or "?") for d in decided if (text := condition_of(d.entry))]
 
 
 def dump_decision(decision: Decision) -> dict[str, object]:

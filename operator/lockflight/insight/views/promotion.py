@@ -108,6 +108,8 @@ _BY_REASON = {
     reasons.INCIDENT_IN_FUTURE: f"correct spec.incident.openedAt: {_EDIT}",
     reasons.APPROVALS_MISSING: "approvers review and approve it: "
     "lockflight -n {change_namespace} approve {change} --role ROLE",
+    reasons.CONDITION_UNMET: "once the condition is met, somebody with its role confirms it: "
+    "lockflight -n {change_namespace} confirm {change} --role ROLE",
     reasons.PLAN_CHANGED: "review the new plan, then approve again: "
     "lockflight -n {change_namespace} approve {change} --role ROLE",
     reasons.CREATOR_UNKNOWN: "the platform team installs the admission policies; then raise the change again",

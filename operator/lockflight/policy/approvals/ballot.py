@@ -11,7 +11,8 @@ at that moment. Both can change later, so every entry is checked again each time
 6. it has not expired.
 
 Enough different people must then fill every required role (see ``has_quorum``). One rejection of the current version is
-enough to reject it, whoever wrote it: rejecting requires no role.
+enough to reject it, whoever wrote it: rejecting requires no role. A condition keeps the count incomplete until an
+approval in the same role confirms it, or its author takes it back.
 
 Where it is not certain whether two names belong to one person, the answer that lets less through applies.
 
@@ -24,6 +25,7 @@ from datetime import datetime, timedelta
 from itertools import combinations
 from typing import Final, Generic, TypeVar
 
+from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.ballots import (
     MAX_MESSAGE,
     UncountedDecision,
@@ -134,6 +136,8 @@ class Ballot(Generic[E]):
     """What has rejected the current version without an entry, such as a ticket."""
     approved_persons: Persons | None = None
     """If the entries decide who is one person: how that was before. They must suffice both ways."""
+    conditions: Mapping[int, str] = field(default_factory=dict)
+    """The conditions that have to be confirmed, by index of their approval."""
 
     def questions(self, persons: Persons = BUILT_IN) -> Iterator[Question]:
         """The access reviews needed before counting, without those for entries that cannot count anyway."""
@@ -148,7 +152,7 @@ class Ballot(Generic[E]):
 
     def count(self, rights: Rights, now: datetime = FOREVER) -> Count:
         """Count the approvals. Without ``now``, entries that expire at any time do not count."""
-        count = self._count(rights, now)
+        count = self._with_conditions(self._count(rights, now), rights)
         if not count.complete or self.approved_persons is None:
             return count
         as_before = self._count(replace(rights, persons=self.approved_persons), now)
@@ -179,6 +183,54 @@ class Ballot(Generic[E]):
             expired=was_complete and any(at(start, n).complete for n, start in enumerate(starts, 1)),
             next_expiry=min((end for end in ends if end is not None and end > now), default=None),
         )
+
+    def _with_conditions(self, count: Count, rights: Rights) -> Count:
+        """A condition outlasts the approval that set it: edits, new plans, and expiry do not remove it."""
+        if not self.conditions:
+            return count
+        objections = {*self._objections(rights), *(e.index for e in count.uncounted if e.reason is _EXPIRED.reason)}
+        conditions = tuple(
+            ApprovalCondition(
+                index=index,
+                role=self.entries[index].role,
+                by=_decider(self.entries[index]),
+                text=text,
+                confirmed_by=self._confirmer(index, objections, rights.persons),
+            )
+            for index, text in sorted(self.conditions.items())
+            if not self._was_taken_back(index, objections, rights.persons)
+        )
+        count = replace(count, conditions=conditions)
+        if count.unmet and count.complete:
+            return replace(count, complete=False, lacks_only_conditions=True, next_expiry=count.until)
+        return count
+
+    def _later_in_role(self, index: int) -> Iterator[tuple[int, Approval]]:
+        for later, entry in enumerate(self.entries):
+            if later > index and isinstance(entry, Approval) and entry.role == self.entries[index].role:
+                yield later, entry
+
+    def _confirmer(self, index: int, objections: Collection[int], persons: Persons) -> str | None:
+        """Who has confirmed the condition at ``index``, in a valid approval that was not withdrawn."""
+        for later, entry in self._later_in_role(index):
+            if _approves(entry) and index in (entry.confirms or ()) and later not in objections:
+                retracted_by = (_decider(each) for _, each in self._later_in_role(later) if not _approves(each))
+                if not any(persons.same(name, _decider(entry)) for name in retracted_by):
+                    return _decider(entry)
+        return None
+
+    def _was_taken_back(self, index: int, objections: Collection[int], persons: Persons) -> bool:
+        """Whether the person has since withdrawn, or approved without a word about conditions."""
+        first = self.entries[index]
+        for later, entry in self._later_in_role(index):
+            # A ticket knows nothing of the condition, and a deferral decides nothing.
+            says_nothing = entry.ticket or entry.deferred or entry.confirms or later in self.conditions
+            if says_nothing or not is_certainly(_decider(entry), _decider(first), persons):
+                continue
+            is_valid_approval = _approves(entry) and later not in objections
+            if is_valid_approval or entry.on_behalf_of is None or entry.by == first.by:
+                return True
+        return False
 
     def evaluate_entries(self, rights: Rights) -> tuple[tuple[E, ...], tuple[str, ...]]:
         """For lists where one person decides: the entries that count, oldest first, and why the others do not."""

@@ -24,6 +24,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.api.tickets import TicketApproval, TicketRecord
 from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.ballot import Authority, Ballot, Objection
+from lockflight.policy.approvals.conditions import enforced_conditions
 from lockflight.policy.approvals.coverage import coverage_of_target, with_coverage
 from lockflight.policy.approvals.required import (
     RuleObject,
@@ -115,6 +116,7 @@ def change_approvals(
         valid_for=min(map(parse_duration, valid_for)),
         closes=schedule.end if schedule else None,
         plan_before_upgrade=digest_before_upgrade(change.status.plans),
+        conditions=enforced_conditions(change),
     )
 
 

@@ -6,6 +6,7 @@ from datetime import datetime
 from email.utils import parseaddr
 from functools import lru_cache
 
+from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.ballots import (
     MAX_ROLES,
     UncountedDecision,
@@ -19,6 +20,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import Governance
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.persons import BUILT_IN, Persons, fold
 
@@ -44,6 +46,15 @@ class Count:
     """If not complete, when the next approval expires."""
     counted: tuple[int, ...] = ()
     """The indexes of the approvals that count: one for each person, in the required role that the person fills."""
+    conditions: tuple[ApprovalCondition, ...] = ()
+    """The conditions that were not taken back, confirmed or not."""
+    lacks_only_conditions: bool = False
+    """It is not complete, but would be if all conditions were confirmed."""
+
+    @property
+    def unmet(self) -> tuple[ApprovalCondition, ...]:
+        """The conditions that nobody has confirmed."""
+        return tuple(each for each in self.conditions if each.confirmed_by is None)
 
     @property
     def people(self) -> tuple[str, ...]:
@@ -61,6 +72,8 @@ class Count:
     def missing(self) -> str:
         """Such as ``1 more of role cab``."""
         parts = [f"{n.count - self._have(n)} more of role {n.role}" for n in self.needs if self._have(n) < n.count]
+        if self.lacks_only_conditions:
+            return f"a confirmation of the condition {list_conditions(self.unmet)}"
         return ", ".join(parts) or "other people: one person counts once across roles"
 
     @property
@@ -71,7 +84,8 @@ class Count:
 
     def missing_roles(self) -> tuple[tuple[str, str], ...]:
         """The roles that still need approvals, with their progress, such as ``('cab', '1 of 2')``."""
-        short = [n for n in self.needs if self._have(n) < n.count] or [n for n in self.needs if not self.complete]
+        has_enough = self.complete or self.lacks_only_conditions
+        short = [n for n in self.needs if self._have(n) < n.count] or [n for n in self.needs if not has_enough]
         return tuple((n.role, f"{min(self._have(n), n.count)} of {n.count}") for n in short)
 
     def missing_counts(self) -> tuple[RoleCount, ...]:

@@ -25,6 +25,7 @@ _DECISIVE_FACTS: Final = (
     "planDigest",
     "onBehalfOf",
     "ticket",
+    "confirms",
     "result",
     "outcome",
     "revertDrift",

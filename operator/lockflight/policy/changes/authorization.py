@@ -5,11 +5,11 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.authorization import Authorization, CountedApproval, PassedFreeze
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.promotion import Outcome
+from lockflight.policy.approvals.conditions import condition_of
 from lockflight.policy.calendar.freezes import freeze_key
 from lockflight.policy.changes.emergency import is_emergency, may_skip_metrics
-from lockflight.policy.changes.lifecycle import CONDITION
 from lockflight.policy.changes.override import active_freezes, freeze_exempts, freeze_override
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import Snapshot
@@ -32,6 +32,7 @@ def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) 
         incident=s.change.spec.incident,
         back_out=True if is_back_out else None,
         approvals=None if indexes is None else counted_approvals(s.change, (*indexes, *overriding)),
+        conditions=tuple(condition for each in verdicts for condition in each.verdict.conditions) or None,
         freezes=freezes,
         skipped=tuple(dict.fromkeys(skipped.gate for each in verdicts for skipped in each.verdict.skipped_gates)),
         may_skip_metrics=True if terms is not None and may_skip_metrics(terms) else None,
@@ -46,19 +47,35 @@ def approvals_of_change(verdicts: Iterable[NamedVerdict]) -> tuple[int, ...]:
 def counted_approvals(change: ChangeRequest, indexes: Iterable[int]) -> tuple[CountedApproval, ...]:
     """Return the approvals of the change at these indexes, oldest first."""
     entries = {index: change.status.approvals[index] for index in sorted(indexes)}
-    return tuple(
-        CountedApproval(
+    confirmers = {
+        (earlier, entry.role): _person(entry)
+        for index, entry in entries.items()
+        for earlier in entry.confirms or ()
+        if earlier < index
+    }
+
+    def counted(index: int, entry: Approval) -> CountedApproval:
+        # Whoever confirms their own condition replaces the approval that has it.
+        own = (
+            n for n in entry.confirms or () if 0 <= n < index and _person(change.status.approvals[n]) == _person(entry)
+        )
+        source = index if condition_of(entry) else next(own, index)
+        condition = condition_of(change.status.approvals[source])
+        return CountedApproval(
             index=index,
             role=entry.role,
             by=entry.by or "",
             on_behalf_of=entry.on_behalf_of,
             ticket=entry.ticket,
-            condition=comment.removeprefix(CONDITION) or None
-            if (comment := entry.comment or "").startswith(CONDITION)
-            else None,
+            condition=condition,
+            confirmed_by=confirmers.get((source, entry.role)) if condition else None,
         )
-        for index, entry in entries.items()
-    )
+
+    return tuple(counted(index, entry) for index, entry in entries.items())
+
+
+def _person(entry: Approval) -> str:
+    return entry.on_behalf_of or entry.by or ""
 
 
 def _approvals_of_deployment(s: Snapshot, change: ChangeRequest) -> tuple[int, ...] | None:

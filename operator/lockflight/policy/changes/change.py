@@ -33,6 +33,7 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.ballot import Ballot
+from lockflight.policy.approvals.conditions import how_to_confirm, is_enforced_when_seen
 from lockflight.policy.approvals.decisions import change_approvals, how_to_approve
 from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.calendar.meetings import end_of_lead_time
@@ -133,6 +134,9 @@ def change_status(
     )
     may_start = _may_start(change, verdict.phase, count, promotions)
     missing, uncounted = _open_decisions(change, verdict, count, ratified, may_start=may_start)
+    # A deployment may have to go on in further clusters.
+    may_go_on = may_start or verdict.phase is ChangePhase.IMPLEMENT
+    unmet = count.unmet if may_go_on and change.status.plan_digest is not None else ()
     is_open = not verdict.phase.ended and verdict.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
     statements = missing_statements(change, rights.persons, production=production) if is_open else ()
     waits_for = f"{verdict.message}; {ratified.missing}" if ratified and owes_ratification(change) else verdict.message
@@ -156,13 +160,15 @@ def change_status(
             required_approvals=roles_required(change.status) if keeps_summary else needs[:MAX_ROLES],
             missing_approvals=missing,
             uncounted_approvals=uncounted,
+            unmet_conditions=unmet or None,
+            how_to_confirm=how_to_confirm(change, unmet[0]) if unmet else None,
             counted_approvals=count.counted if is_planned_activity else change.status.counted_approvals,
             missing_statements=statements or None,
             approvals_summary=summary or None,
             waits_for=waits_for[:512] if not verdict.phase.ended else None,
             in_use=verdict.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW),
         ),
-        min(filter(None, (verdict.retry_at, count.next_expiry if missing else None)), default=None),
+        min(filter(None, (verdict.retry_at, count.next_expiry if missing or unmet else None)), default=None),
     )
 
 
@@ -332,7 +338,11 @@ def observed_approvals(change: ChangeRequest, now: datetime) -> tuple[Observed, 
     observed, plans = {o.index: o for o in change.status.observed}, change.status.plans
     base, risk = (change_base(plans, {}), effective_risk(change, {})) if plans else (None, None)
     return tuple(
-        observed.get(i) or Observed(index=i, at=now, risk=risk, base=base) for i in range(len(change.status.approvals))
+        observed.get(index)
+        or Observed(
+            index=index, at=now, risk=risk, base=base, enforces_condition=is_enforced_when_seen(change, entry) or None
+        )
+        for index, entry in enumerate(change.status.approvals)
     )
 
 

@@ -264,7 +264,9 @@ def ratification_state(
     if not needs:
         return None
     approvers = dict.fromkeys(emergency_approvers(change, rule.approvals if rule else ()), APPROVER)
-    ballot = replace(approvals, needs=needs, barred={**approvers, **approvals.barred}, valid_for=None, closes=None)
+    ballot = replace(
+        approvals, needs=needs, barred={**approvers, **approvals.barred}, valid_for=None, closes=None, conditions={}
+    )
     return Ratification(ballot.count(rights))
 
 

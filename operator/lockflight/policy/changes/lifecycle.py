@@ -21,6 +21,8 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChangeStatus
 from lockflight.policy.analysis.watch import is_watched
+from lockflight.policy.approvals.conditions import CONDITION as CONDITION
+from lockflight.policy.approvals.conditions import condition_of, describe_unmet, enforced_conditions
 from lockflight.policy.approvals.decisions import reviews, sign_offs
 from lockflight.policy.approvals.required import (
     Count,
@@ -91,10 +93,6 @@ def transition_is_allowed(before: ChangePhase | None, after: ChangePhase) -> boo
     return after in reachable_phases(before)
 
 
-CONDITION: Final = "Condition: "
-"""Begins the comment of an approval with a condition."""
-
-
 @dataclass(frozen=True, slots=True)
 class ChangeState:
     """The state of a change. ``approved`` is None until decided; the state may change by itself at ``retry_at``."""
@@ -133,7 +131,10 @@ def change_state(
     """
     if pattern is not None and pattern.open:
         # The pattern is approved already, so the change needs no approvals of its own.
-        count = replace(count, complete=not count.rejected_by, until=pattern.retry_at)
+        waits = bool(count.unmet)
+        count = replace(
+            count, complete=not (count.rejected_by or waits), lacks_only_conditions=waits, until=pattern.retry_at
+        )
     before = change.status.phase
     if before in ENDED:
         return _ended(change, before)
@@ -302,6 +303,9 @@ def _missing_in_spec(change: ChangeRequest, *, production: bool) -> Iterator[tup
 
 def _awaiting_approval(change: ChangeRequest, count: Count) -> ChangeState:
     schedule = change.spec.schedule
+    if count.lacks_only_conditions:
+        message = f"approved under the condition {describe_unmet(change, count.unmet)}"
+        return ChangeState(ChangePhase.AUTHORIZE, reasons.CONDITION_UNMET, message, schedule.end if schedule else None)
     return ChangeState(
         ChangePhase.AUTHORIZE,
         reasons.APPROVALS_MISSING,
@@ -314,21 +318,25 @@ def _awaiting_approval(change: ChangeRequest, count: Count) -> ChangeState:
 def _approved(change: ChangeRequest, count: Count, now: datetime) -> ChangeState:
     schedule = change.spec.schedule
     ref, people = change.spec.standard_change_ref, ", ".join(count.people)
-    approval = f"pre-approved by standard change {ref.name}" if ref else f"approved by {people}{_conditions(change)}"
+    approval = (
+        f"pre-approved by standard change {ref.name}" if ref else f"approved by {people}{_conditions(change, count)}"
+    )
     if schedule is not None and now < schedule.start:
         message = f"{approval}; waiting for its schedule"
         return ChangeState(ChangePhase.SCHEDULED, reasons.APPROVED, message, schedule.start, approved=True)
     return ChangeState(ChangePhase.SCHEDULED, reasons.APPROVED, approval, count.until, approved=True)
 
 
-def _conditions(change: ChangeRequest) -> str:
-    """The conditions of the approvals of the current plan."""
-    comments = [
-        (entry.comment or "").removeprefix(CONDITION)
-        for entry in change.status.approvals
-        if (entry.comment or "").startswith(CONDITION) and entry.plan_digest in (None, change.status.plan_digest)
-    ]
-    return f" under the condition: {'; '.join(dict.fromkeys(comments))}" if comments else ""
+def _conditions(change: ChangeRequest, count: Count) -> str:
+    """The conditions that were confirmed, and those for the current plan that are notes."""
+    enforced = enforced_conditions(change)
+    notes = (
+        condition_of(entry)
+        for index, entry in enumerate(change.status.approvals)
+        if index not in enforced and entry.plan_digest in (None, change.status.plan_digest)
+    )
+    texts = [*(f"{each.text} (confirmed by {each.confirmed_by})" for each in count.conditions), *filter(None, notes)]
+    return f" under the condition: {'; '.join(dict.fromkeys(texts))}" if texts else ""
 
 
 def _used(
@@ -526,6 +534,15 @@ def roles_for_next_start(change: ChangeRequest) -> frozenset[str]:
     if status.phase is not ChangePhase.IMPLEMENT or (approved is not None and approved.status == "True"):
         return frozenset()
     return frozenset(need.role for need in roles_asked(status)) & {need.role for need in roles_required(status)}
+
+
+def asked_to_confirm(change: ChangeRequest, release: Release | None) -> Iterator[DecisionRequest]:
+    """The roles that have to confirm a condition. Whoever has approved may do that, too."""
+    if change.status.observed_generation != change.metadata.generation:
+        return
+    due = change.spec.schedule.end if change.spec.schedule else None
+    for role in dict.fromkeys(each.role for each in change.status.unmet_conditions or ()):
+        yield DecisionRequest(role, APPROVE, 1, barred_from_approving(change, release), frozenset(), due)
 
 
 def roles_asked(status: ChangeRequestStatus | RuleStatus | StandardChangeStatus) -> tuple[RoleCount, ...]:

@@ -184,6 +184,9 @@ def _gets_approved_change(s: Snapshot, verdict: Verdict, at: datetime, now: date
         return replace(s, plan=plan)
     if verdict.reason == reasons.PLAN_CHANGED:
         return _replans(s, change, plan)
+    if verdict.reason == reasons.CONDITION_UNMET and any(each.enforces_condition for each in change.status.observed):
+        as_met = tuple(each.with_fields(enforces_condition=None) for each in change.status.observed)
+        return _with_status(s, change, observed=as_met)
     if verdict.reason == reasons.APPROVALS_MISSING and s.bulk_change is None:
         return _approves(s, change, verdict)
     return None

@@ -9,8 +9,9 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment import ChangeControl, NormalChange
 from lockflight.api.promotion import Action, WaitingFor
+from lockflight.policy.approvals.conditions import describe_unmet
 from lockflight.policy.approvals.decisions import change_approvals_for_target
-from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
+from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.changes.back_out import back_out
@@ -25,7 +26,6 @@ from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_en
 from lockflight.policy.terms.commands import create_change_command
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
-from lockflight.policy.terms.rights import ASSUMED_RIGHTS
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
 
 
@@ -53,7 +53,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if used_up is not None:
         return used_up
     if change.spec.type is ChangeType.STANDARD:
-        return _pre_approved(inputs, change)
+        return _pre_approved(inputs, change, now)
     if control.normal is None:
         return denied(
             reasons.CHANGE_TYPE_NOT_ALLOWED,
@@ -144,21 +144,29 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
     return None
 
 
-def _pre_approved(inputs: GateInput, change: ChangeRequest) -> Verdict:
-    """Accept a standard change unless somebody rejected it. Gate StandardPattern checks it against its pattern."""
+def _pre_approved(inputs: GateInput, change: ChangeRequest, now: datetime) -> Verdict:
+    """Accept a standard change unless somebody objects. Gate StandardPattern checks it against its pattern."""
     name = change.metadata.name
-    # Only a rejection matters here, and anybody may reject.
-    rejected_by = (
-        change_approvals_for_target(inputs.snapshot, change, (), change.status.plan_digest)
-        .count(ASSUMED_RIGHTS)
-        .rejected_by
-    )
-    if rejected_by:
-        message = f"change {name} was rejected by {rejected_by}: create another change that answers the objection"
+    ballot = change_approvals_for_target(inputs.snapshot, change, (), change.status.plan_digest)
+    count = ballot.count(inputs.snapshot.rights, now)
+    if count.rejected_by:
+        message = f"change {name} was rejected by {count.rejected_by}: create another change that answers the objection"
         return denied(reasons.CHANGE_REJECTED, message)
+    if count.unmet:
+        return _condition_unmet(change, count)
     ref = change.spec.standard_change_ref
-    return passed(
+    verdict = passed(
         f"change {name} is pre-approved by standard change {ref.name if ref else '?'}: see gate StandardPattern"
+    )
+    return replace(verdict, conditions=count.conditions)
+
+
+def _condition_unmet(change: ChangeRequest, count: Count) -> Verdict:
+    name, roles = change.metadata.name, dict.fromkeys(each.role for each in count.unmet)
+    return waiting(
+        reasons.CONDITION_UNMET,
+        f"change {name} is approved under the condition {describe_unmet(change, count.unmet)}",
+        waiting_for=[WaitingFor(who=role, what=f"confirm the condition of {name}") for role in roles],
     )
 
 
@@ -251,13 +259,14 @@ def _approved(
         return waiting(
             reasons.PLAN_CHANGED,
             f"what would be applied has changed since change {name} was last planned, or its rules have, or a check "
-            "has failed: wait until the operator has "
-            f"updated its plan, then approve it again{ignored}",
+            f"has failed: wait until the operator has updated its plan, then approve it again{ignored}",
         )
     if count.expired:
         return denied(
             reasons.APPROVAL_EXPIRED, f"the approvals of change {name} have expired{ignored}: create another change"
         )
+    if count.lacks_only_conditions:
+        return _condition_unmet(change, count)
     if not count.complete:
         return waiting(
             reasons.APPROVALS_MISSING,
@@ -277,7 +286,7 @@ def _approved(
         return waiting(reasons.APPROVALS_MISSING, f"{scope}: {not_approved}")
     until = f", until {local_or_utc(count.until, zone_name(inputs.snapshot.calendar))}" if count.until else ""
     verdict = passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)
-    return replace(verdict, approvals=count.counted)
+    return replace(verdict, approvals=count.counted, conditions=count.conditions)
 
 
 def _is_current(approved: ChangePlan | None, plan: Plan, s: Snapshot) -> bool:

@@ -27,6 +27,7 @@ from lockflight.policy.changes.emergency import describe_debt, open_debts, owes_
 from lockflight.policy.changes.lifecycle import (
     DecisionRequest,
     asked_to_approve,
+    asked_to_confirm,
     asked_to_sign_off,
     roles_asked,
 )
@@ -58,6 +59,7 @@ def change_requests(change: ChangeRequest, release: Release | None, meetings: It
     """The approvals that a change is waiting for. ``meetings`` are the board's next ones in its environments."""
     meta, status = change.metadata, change.status
     meeting = _deciding_meeting(change, meetings)
+    yield from _confirmation_requests(change, release)
     use = status.change_system
     if use is not None and use.needs_ticket and use.ticket is None and change.spec.type is ChangeType.NORMAL:
         # People are asked once, so the request waits for the link. An emergency does not.
@@ -87,6 +89,29 @@ def change_requests(change: ChangeRequest, release: Release | None, meetings: It
             details_by_stack={
                 row.stack: _about_change(change, request, meeting, row.stack) for row in change.spec.releases or ()
             },
+        )
+
+
+def _confirmation_requests(change: ChangeRequest, release: Release | None) -> Iterator[Item]:
+    meta, status = change.metadata, change.status
+    for asked in asked_to_confirm(change, release):
+        conditions = [each for each in status.unmet_conditions or () if each.role == asked.role]
+        yield Item(
+            id=item_id(meta.uid, asked.role, status.plan_digest, f"confirm/{conditions[-1].index}"),
+            type="change.approvalRequested",
+            stack=meta.namespace,
+            kind=change.kind,
+            name=meta.name,
+            at=meta.creation_timestamp or _LONG_AGO,
+            title=plain(f"Confirm the condition of {meta.name}: {change.spec.title}"),
+            details=tuple(plain(f"Condition of {each.by}: {each.text}") for each in conditions),
+            page=("changes", meta.namespace, meta.name),
+            command=f"lockflight -n {meta.namespace} confirm {meta.name} --role {asked.role}",
+            role=asked.role,
+            due=asked.by,
+            not_for=frozenset(asked.barred),
+            environments=environments_of(change),
+            data={"planDigest": status.plan_digest or ""},
         )
 
 

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.approval_conditions import ApprovalCondition
 from lockflight.api.promotion import Outcome, WaitingFor
 
 
@@ -39,6 +40,8 @@ class Verdict:
     """The types of evidence that are missing, or lack a signature."""
     approvals: tuple[int, ...] = ()
     """The indexes of the change's approvals that open the gate."""
+    conditions: tuple[ApprovalCondition, ...] = ()
+    """The conditions of the change's approvals, all of them confirmed."""
 
     @property
     def open(self) -> bool:

@@ -21,7 +21,7 @@ from lockflight.insight.views.change import subject
 from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding_rows
 from lockflight.policy.approvals.required import barred_from_reviewing
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
-from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, roles_required
+from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_confirm, roles_required
 from lockflight.policy.terms.commands import review_command
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent
@@ -67,6 +67,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         finding_headers=FINDING_HEADERS,
         findings=finding_rows(change, visit.zone),
         panel=await decisions.panel(visit, stack, asked_to_approve(change, material.release)),
+        confirming=await decisions.panel(visit, stack, asked_to_confirm(change, material.release)),
         own=decisions.own_decision(visit, change),
         ratifies=owes_ratification(change),
         review=await _review_panel(visit, objects, change, material.release) if is_in_review else None,
