@@ -2562,6 +2562,24 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              unknownTargets:
+                description: 'After a restore: applications of which it is not known what runs, until their next promotion.'
+                items:
+                  description: An application that was deployed after the backup from which the environment was restored.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    lastStarted:
+                      description: Version of the last start that the audit trail has.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - application
+                  type: object
+                maxItems: 256
+                type: array
               unreachableClusters:
                 description: Its clusters that cannot be used now, for people who may not read the Cluster objects.
                 items:

@@ -3,6 +3,8 @@
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.environment import Environment
+from lockflight.insight.views.board import stacks
 from lockflight.policy.backup.proof import EFFECTS
 from tests.workflow.hubs import backed_up_hub
 
@@ -46,3 +48,22 @@ async def test_holds_are_still_recorded_after_the_restore(was_ended):
 
     records = new.records(AuditAction.PUT_ON_HOLD, AuditAction.RESUMED)
     assert [r.spec.facts.get("comment") for r in records] == ["first", None, "second"]
+
+
+async def test_what_was_deployed_after_the_backup_is_shown_as_unknown_until_the_next_promotion():
+    async def shown():
+        production = Environment.model_validate(await new.raw("Environment", "production"))
+        (stack,) = stacks([production], (), ())
+        return stack.cells()["payments", "production"].text
+
+    old = await backed_up_hub()
+    await old.promote("payments-1.1.0", "production")
+    await old.settle()
+    new = await old.lose()
+    await new.restore()
+    await new.resume()
+    assert await shown() == "unknown since the restore (last started: 1.1.0)"
+
+    await new.promote(await new.approved_release("1.2.0", "Manual"), "production")
+    await new.resume()
+    assert await shown() == "1.2.0"

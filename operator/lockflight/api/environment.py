@@ -563,6 +563,13 @@ _NOT_PROCESSED: dict[str, Any] = {
 }
 
 
+class UnknownTarget(Schema):
+    """An application that was deployed after the backup from which the environment was restored."""
+
+    application: ObjectName = Field(description="Name of the application.")
+    last_started: ObjectName | None = Field(None, description="Version of the last start that the audit trail has.")
+
+
 class UnreachableCluster(Schema):
     """A target cluster whose condition Ready is False."""
 
@@ -589,6 +596,10 @@ class EnvironmentStatus(RuleStatus):
             json_schema_extra=keyed("application", "namespace"),
         ),
     ] = ()
+    unknown_targets: Annotated[tuple[UnknownTarget, ...], Field(max_length=256)] | None = Field(
+        None,
+        description="After a restore: applications of which it is not known what runs, until their next promotion.",
+    )
     unreachable_clusters: Annotated[tuple[UnreachableCluster, ...], Field(max_length=64)] = Field(
         (), description="Its clusters that cannot be used now, for people who may not read the Cluster objects."
     )

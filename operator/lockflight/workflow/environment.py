@@ -139,6 +139,12 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
         problems = (*problems, queries.message)
     others = [each for each in environment.status.conditions if queries or each.type != reasons.METRICS_VALID]
     rows = current_targets(deps, environment)
+    known = {row.application for row in rows}
+    unknown_targets = tuple(each for each in environment.status.unknown_targets or () if each.application not in known)
+    running = [
+        *dict.fromkeys(row.release for row in rows),
+        *(f"{each.application}: unknown" for each in unknown_targets),
+    ]
     ready = condition(
         reasons.READY,
         *_ready_condition(environment, effective, problems, rows, root=root),
@@ -171,7 +177,8 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "targets": rows,
                 "unreachable_clusters": unreachable_clusters(deps, environment),
                 "configuration": configuration,
-                "running": listed(list(dict.fromkeys(row.release for row in rows))) or None,
+                "running": listed(running) or None,
+                "unknown_targets": unknown_targets or None,
                 "in_use": bool(needs),
                 "used_by": "; ".join(needs)[:_MAX_USED_BY] or None,
             }

@@ -2,14 +2,14 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import AnalysisState
 from lockflight.api.common import Tier, find
-from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment import Environment, TargetStatus, UnknownTarget
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -98,6 +98,7 @@ class Stack:
     def applications(self) -> tuple[str, ...]:
         """The names of all applications that run or have a release or open promotion."""
         names = {t.application for e in self.environments for t in e.status.targets}
+        names |= {t.application for e in self.environments for t in e.status.unknown_targets or ()}
         names |= {m.application for m in self.moving if m.application}
         return tuple(sorted(names | {r.spec.application for r in self.releases}))
 
@@ -109,10 +110,18 @@ class Stack:
                 runs[target.application, environment.metadata.name].append(target)
         moving, turned_away = _by_place(self.moving), _by_place(self.turned_away)
         drifted = {(row.application, e.metadata.name) for e in self.environments for row in _drift_of_targets(e)}
-        return {
-            key: _cell(runs.get(key, ()), moving.get(key, ()), turned_away.get(key, ()), drifted=key in drifted)
-            for key in {**runs, **moving, **turned_away}
+        unknown = {
+            (each.application, e.metadata.name): each
+            for e in self.environments
+            for each in e.status.unknown_targets or ()
         }
+        cells = {
+            key: _cell(runs.get(key, ()), moving.get(key, ()), turned_away.get(key, ()), drifted=key in drifted)
+            for key in {**runs, **moving, **turned_away, **unknown}
+        }
+        for key, each in unknown.items():
+            cells[key] = replace(cells[key], parts=(Part(describe_unknown(each)), *cells[key].parts))
+        return cells
 
     def dump(self) -> dict[str, object]:
         """The stack as data for programs."""
@@ -125,6 +134,7 @@ class Stack:
                     "cluster": e.cluster or None,
                     **({"clusters": list(e.clusters)} if e.clusters else {}),
                     "targets": [t.dump() for t in e.status.targets],
+                    **({"unknownTargets": [t.dump() for t in lost]} if (lost := e.status.unknown_targets) else {}),
                     **({"drift": [row.dump() for row in rows]} if (rows := _drift_of_targets(e)) else {}),
                 }
                 for e in self.environments
@@ -258,6 +268,11 @@ def _cell(
         )
         parts.append(Part(text, ended))
     return Cell(runs, tuple(parts), versions, drifted, tuple(targets))
+
+
+def describe_unknown(target: UnknownTarget) -> str:
+    """What can be said of an application that was deployed after the backup."""
+    return f"unknown since the restore{f' (last started: {target.last_started})' if target.last_started else ''}"
 
 
 def running_version(target: TargetStatus) -> str:

@@ -15,7 +15,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.insight.views.board import Cell, PromotionOverview, Stack
+from lockflight.insight.views.board import Cell, PromotionOverview, Stack, describe_unknown
 from lockflight.insight.views.headline import BY_REASON, Headline, Tone, day_or_time, headline
 from lockflight.policy.calendar.windows import Target, freeze_selects
 from lockflight.policy.environments.effective import upstream_environments
@@ -61,6 +61,11 @@ class Place:
         return " / ".join(
             dict.fromkeys(each.version for target in self.targets for each in target.components or (target,))
         )
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether something may run there that the restored backup does not have."""
+        return any(each.application == self.application for each in self.environment.status.unknown_targets or ())
 
     @property
     def health(self) -> Headline | None:
@@ -149,6 +154,9 @@ class Pipeline:
             for each in promotions
         ]
         yield from notes
+        for unknown in environment.status.unknown_targets or ():
+            if unknown.application == application:
+                yield Note(Headline(f"What runs is {describe_unknown(unknown)}", Tone.PEOPLE))
         states = (_verification(target) for target in cell.targets if target.promotion_uid not in explained)
         yield from map(Note, dict.fromkeys(state for state in states if state.tone is not Tone.GOOD))
         if cell.drifted:

@@ -12,7 +12,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Meta
-from lockflight.api.environment import Environment
+from lockflight.api.environment import Environment, UnknownTarget
 from lockflight.api.kinds import BY_NAME, Living
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Passage, Release
@@ -334,6 +334,7 @@ class _Planner:
             self._note(key, f"has to be approved again, if it needs approvals: {objection}")
         if isinstance(obj, Environment):
             self._forget_targets(key, obj, status)
+            self._mark_unknown_targets(key, obj, status)
         self._plan.objects.append(manifest)
 
     def _forget_targets(self, key: ObjectKey, environment: Environment, status: dict[str, Any]) -> None:
@@ -352,6 +353,21 @@ class _Planner:
         for rows in ("targets", "drift", "configuration"):
             if gone and isinstance(status.get(rows), list):
                 status[rows] = [row for row in status[rows] if row.get("application") not in gone]
+
+    def _mark_unknown_targets(self, key: ObjectKey, environment: Environment, status: dict[str, Any]) -> None:
+        """Without a row, the board would say that nothing runs."""
+        _, stack, name = key
+        versions = {
+            spec.facts.get("application"): None if spec.facts.get("action") == "Remove" else spec.facts.get("version")
+            for spec in self._trail.later
+            if spec.action is AuditAction.APPLIED and (spec.stack, spec.facts.get("environment")) == (stack, name)
+        }
+        unknown = {each.application: each for each in environment.status.unknown_targets or ()}
+        for *place, application in sorted(self._untracked - self._lost):
+            if place == [stack, name] and application:
+                unknown[application] = UnknownTarget(application=application, last_started=versions.get(application))
+        if unknown:
+            status["unknownTargets"] = [each.dump() for each in unknown.values()]
 
     def _unreadable(self, key: ObjectKey) -> None:
         if key[0] in _RESTRICTING and key not in self._existing:
