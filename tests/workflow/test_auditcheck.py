@@ -18,6 +18,7 @@ from lockflight.policy.record_comparison import ActualState, Deployed, compare
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.workflow.live.unauthorized import record_findings
 from tests.unit.policy.test_audit import changed
+from tests.workflow.test_waves import failed_in_us
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld
 
 TARGET = "payments-production"
@@ -208,3 +209,13 @@ async def test_the_rules_of_a_day_are_the_rules_in_effect_on_that_day(world: Fak
     assert names(0) == [("production", "generation/1")]
     assert names(1) == [("production", "generation/2"), ("stop", "generation/1")]
     assert names(2) == [("production", "generation/2")]
+
+
+async def test_a_promotion_that_only_deploys_to_the_second_cluster_has_its_record(fake: FakeWorld) -> None:
+    await failed_in_us(fake)
+    await fake.promote("payments-1.1.0", "production", name="again")
+    await fake.advance(hours=2)
+    assert (await fake.phase("again"), fake.records(AuditAction.APPLIED)[-1].spec.key) == ("Succeeded", "clusters/us")
+    records = [record for record in fake.records() if record.spec.stack == fake.stack]
+    for cluster in ("eu", "us"):
+        assert compare(records, await observed(fake, f"{cluster}/{TARGET}")) == ()

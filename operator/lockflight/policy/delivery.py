@@ -215,7 +215,7 @@ def recoveries(
         elif deploys and (has_failed(promotion) or promotion.metadata.uid in taken_back):
             watch = failed_watch(promotion)
             broken.setdefault(target, (watch.finished_at if watch else None) or status.finished_at or began)
-            if status.verified_at is not None:
+            if status.verified_at is not None or watch is not None:
                 verified_but_bad.add(target)
         elif status.phase is Phase.SUCCEEDED and promotion.spec.action is not Action.REMOVE:
             verified_but_bad.discard(target)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Phase, Promotion
@@ -82,6 +83,11 @@ class _RecordedState:
     sealed: dict[bytes, AuditRecord] = field(default_factory=dict)
     kept: frozenset[bytes] = frozenset()
     """Identities of records that are only in the archive, so that their content cannot be compared."""
+
+    def has_start(self, uid: str, clusters: Iterable[str]) -> bool:
+        """Whether a promotion's start is recorded. If other clusters had the release, its key names the cluster."""
+        keys = ("", *(f"clusters/{cluster}" for cluster in clusters))
+        return uid in self.applied or any(identity(uid, AuditAction.APPLIED, key) in self.kept for key in keys)
 
     def account(self, helm_release: _HelmReleaseKey, component: Mapping[str, Any]) -> None:
         """Note the revision that a record names for a component."""
@@ -167,7 +173,7 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
         record = recorded.applied.get(revision.promotion_uid)
         if not revision.promotion_uid:
             problem = "was not made by Lockflight"
-        elif record is None and identity(revision.promotion_uid, AuditAction.APPLIED, "") in recorded.kept:
+        elif record is None and recorded.has_start(revision.promotion_uid, [cluster_of(deployment.namespace)]):
             continue
         elif record is None:
             problem = f"names promotion {revision.promotion_uid}, which has no audit record"
@@ -222,21 +228,14 @@ def _objects(
     for promotion in observed.promotions:
         if (promotion.status.finished_at or first_record_at) < first_record_at:
             continue
-        if promotion.status.deployed_at is not None and promotion.status.deployed_at >= first_record_at:
-            yield from _missing_entries(recorded, promotion, [AuditAction.APPLIED])
+        is_deployed = promotion.status.deployed_at is not None and promotion.status.deployed_at >= first_record_at
+        if is_deployed and not recorded.has_start(promotion.metadata.uid, (w.cluster for w in promotion.status.waves)):
+            yield _without(promotion, AuditAction.APPLIED, "")
         yield from _entries(recorded, promotion, promotion_entries(promotion))
     for change in observed.changes:
         created = change.metadata.creation_timestamp
         if (created is None or created >= first) and (ended_at(change) or first_record_at) >= first_record_at:
             yield from _entries(recorded, change, change_entries(change))
-
-
-def _missing_entries(
-    recorded: _RecordedState, promotion: Promotion, actions: Iterable[AuditAction]
-) -> Iterator[Finding]:
-    for action in actions:
-        if identity(promotion.metadata.uid, action, "") not in recorded.sealed.keys() | recorded.kept:
-            yield _without(promotion, action, "")
 
 
 def _entries(recorded: _RecordedState, obj: Promotion | ChangeRequest, due: Iterable[AuditEntry]) -> Iterator[Finding]:
