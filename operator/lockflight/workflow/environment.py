@@ -6,7 +6,6 @@ from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
-from lockflight.api.auditrecord import AuditSubject
 from lockflight.api.common import (
     ENVIRONMENT_LABEL,
     STACK_LABEL,
@@ -36,25 +35,18 @@ from lockflight.policy.access.ladder import HIGHEST_LEVEL, is_cluster_component,
 from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.analysis.servers import describe_servers
 from lockflight.policy.approvals.required import required_rule_approvals
-from lockflight.policy.audit.chain import (
-    IDENTITIES_KIND,
-    IDENTITIES_NAME,
-    METRICS_SERVERS_KIND,
-    METRICS_SERVERS_NAME,
-    chart_values_changed,
-    identities_changed,
-)
 from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems, upstream_environments
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
-from lockflight.policy.gates.rules import baseline_digest, with_metrics_servers
+from lockflight.policy.gates.rules import with_metrics_servers
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results
 from lockflight.ports.errors import ConflictError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.analysis.validate import metrics_condition, next_metrics_check
 from lockflight.workflow.audit.archive import with_archive_condition
+from lockflight.workflow.audit.chart_values import seal_identities, seal_metrics_servers
 from lockflight.workflow.gather import rule_objects, selftest
 from lockflight.workflow.gather.clusters import problem_with_cluster, unreachable_clusters
 from lockflight.workflow.gather.ladder import (
@@ -196,37 +188,20 @@ async def _publish_identities(deps: Deps, environment: Environment) -> Environme
     identities = deps.options.persons.settings
     if identities == (environment.status.identities or NO_IDENTITIES):
         return environment
-    root = deps.options.root_namespace
-    before = await deps.audit.rule(IDENTITIES_KIND, root, IDENTITIES_NAME)
-    if entry := identities_changed(identities, root, before, _baselines_with_digests(deps)):
-        await deps.audit.seal(root, entry)
+    await seal_identities(deps)
     status = environment.status.with_fields(identities=None if identities == NO_IDENTITIES else identities)
     return await write_status(deps, environment, status, guarded=True)
 
 
 async def _publish_metrics_servers(deps: Deps, environment: Environment) -> Environment:
     """Record the chart's values ``metricsServers``, and show them in a baseline, whose approvals cover them."""
-    root, servers = deps.options.root_namespace, describe_servers(deps.options.metrics_servers)
-    if not deps.checked.metrics_servers_recorded:
-        subject = AuditSubject(
-            kind=METRICS_SERVERS_KIND, namespace=root, name=METRICS_SERVERS_NAME, uid=METRICS_SERVERS_NAME
-        )
-        before = await deps.audit.rule(subject.kind, root, subject.name)
-        if entry := chart_values_changed(
-            subject, {"servers": servers} if servers else {}, before, _baselines_with_digests(deps)
-        ):
-            await deps.audit.seal(root, entry)
-        deps.checked.metrics_servers_recorded = True
-    if environment.metadata.namespace != root:
-        return environment
-    return await write_status(deps, environment, with_metrics_servers(environment, servers).status, guarded=True)
-
-
-def _baselines_with_digests(deps: Deps) -> list[tuple[Environment, str]]:
-    """The baselines, each with the digest that its approvals need with the current values of the chart."""
-    servers, identities = describe_servers(deps.options.metrics_servers), deps.options.persons.settings
-    baselines = deps.store.list(Environment, deps.options.root_namespace)
-    return [(each, baseline_digest(with_metrics_servers(each, servers), identities)) for each in baselines]
+    status = environment.status
+    if environment.metadata.namespace == deps.options.root_namespace:
+        status = with_metrics_servers(environment, describe_servers(deps.options.metrics_servers)).status
+    is_edited = status.observed_generation != environment.metadata.generation
+    were_changed = environment.status.metrics_servers not in (None, status.metrics_servers)
+    await seal_metrics_servers(deps, may_be_first=is_edited or were_changed)
+    return await write_status(deps, environment, status, guarded=True)
 
 
 def _ready_condition(
