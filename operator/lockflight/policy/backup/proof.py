@@ -92,6 +92,8 @@ class Trail:
     later: list[AuditRecordSpec] = field(default_factory=list)
     later_by_uid: defaultdict[str, list[AuditRecordSpec]] = field(default_factory=lambda: defaultdict(list))
     """Later records about an object, and about deployments that used it."""
+    starts: dict[str, AuditRecordSpec] = field(default_factory=dict)
+    """The first signed record Applied of each promotion, by UID. Its key may name a cluster."""
 
     def objection(self, obj: Living) -> str | None:
         """Why the decisions in an object cannot be taken as they are; None if they can."""
@@ -118,7 +120,7 @@ class Trail:
 
     def applied(self, uid: str) -> AuditRecordSpec | None:
         """The signed record of a promotion's first Helm action."""
-        return self.signed.get(identity(uid, AuditAction.APPLIED, ""))
+        return self.starts.get(uid)
 
 
 def divide(backup: Backup, archived: Mapping[str, Sequence[AuditRecord]]) -> Trail:
@@ -141,6 +143,8 @@ def divide(backup: Backup, archived: Mapping[str, Sequence[AuditRecord]]) -> Tra
                     trail.later_by_uid[uid].append(spec)
                 continue
             trail.signed[identity(spec.subject.uid, spec.action, spec.key)] = spec
+            if spec.action is AuditAction.APPLIED:
+                trail.starts.setdefault(spec.subject.uid, spec)
             if spec.action is AuditAction.FINISHED and spec.facts.get("phase") == "Succeeded":
                 trail.passed.add((stack, spec.facts.get("environment"), spec.facts.get("releaseDigest")))
     return trail
