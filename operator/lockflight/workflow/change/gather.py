@@ -29,6 +29,7 @@ from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.back_out import first_rollback
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.change import observed_approvals
+from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.override import change_is_exempt, freezes_to_override
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
@@ -130,6 +131,9 @@ async def with_plans(
     unplanned = set(assessed) - {plan.environment for plan in plans}
     is_known = bool(plans) and not other_problems and not (problems and (unplanned or not assessed))
     digest, problems = change_digest(plans) if is_known else None, (*other_problems, *problems)
+    if digest is None and owes_ratification(change):
+        # Nobody can decide without a plan, and the release or the environment may be gone for good.
+        plans, digest = change.status.plans, change.status.plan_digest
     # People decided on the stored plans, so their approvals are recorded before those are replaced.
     if change.status.plans:
         change = change.with_fields(
