@@ -367,6 +367,8 @@ def basis(applied: AuditRecord) -> Iterator[str]:
         yield f"{entry.get('decision')} by {entry.get('by')} as {entry.get('role')}{groups}{relayed}"
     if counted := approvals_of_start(applied.spec):
         yield f"approvals that counted: {', '.join(map(describe_approval, counted))}"
+    for each in (facts.get("authorization") or {}).get("conditions") or ():
+        yield f"condition of {each['by']} ({each['role']}): {each['text']}; confirmed by {each.get('confirmedBy')}"
     for item in facts.get("evidence") or ():
         yield f"evidence {item.get('type')}: {item.get('result')} {item.get('url', '')}".rstrip()
     for item in facts.get("attested") or ():

@@ -108,7 +108,9 @@ def _pause(inputs: GateInput, now: datetime) -> Verdict | None:
 def _is_urgent(s: Snapshot, now: datetime) -> bool:
     """Whether it may go ahead of a promotion that pauses between two clusters: what that one brought may be the
     problem."""
-    emergency = s.change is not None and is_emergency(s.change)
+    # Only where a change is required does the promotion wait until the emergency is approved.
+    is_controlled = s.effective is not None and s.effective.spec.change_control is not None
+    emergency = is_controlled and s.change is not None and is_emergency(s.change)
     return s.promotion.spec.action is not Action.DEPLOY or emergency or counts_as_hotfix(s, now)
 
 
