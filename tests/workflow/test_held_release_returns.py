@@ -46,6 +46,16 @@ async def test_no_standard_change_covers_a_release_that_failed_its_watch_period(
     assert (await world.status("ChangeRequest", "std"))["plans"][0]["risk"] == "High"
 
 
+async def test_a_failed_watch_period_raises_the_risk_of_the_next_release():
+    world = await rolled_back()
+    await world.change("next", await world.release("1.0.2"), "HelmRollback")
+    await world.settle()
+    assert (
+        "+1 1 of the last 2 promotions here failed"
+        in (await world.status("ChangeRequest", "next"))["plans"][0]["riskReasons"]
+    )
+
+
 async def ran(*versions):
     world = MeasuredWorld()
     await world.environment("integration", INTEGRATION)

@@ -10,7 +10,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.common import find
-from lockflight.api.environment import Environment
+from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.board import running_version
@@ -301,7 +301,7 @@ def runs_instead(promotion: Promotion, environment: Environment | None) -> str |
     if environment is None or not has_ended or status.execution is None or promotion.spec.action is Action.REMOVE:
         return None
     name = environment.metadata.name
-    targets = [each for each in environment.status.targets if each.application == status.application]
+    targets = _targets_of(promotion, environment)
     if not targets:
         # The environment follows a moment after a first deployment, so this is no proof of a removal.
         return f"{name} lists no release of {status.application} now" if status.verified_at else None
@@ -317,6 +317,11 @@ def runs_instead(promotion: Promotion, environment: Environment | None) -> str |
         for each in targets
     )
     return f"now {', '.join(described)}"
+
+
+def _targets_of(promotion: Promotion, environment: Environment | None) -> list[TargetStatus]:
+    targets = environment.status.targets if environment is not None else ()
+    return [each for each in targets if each.application == promotion.status.application]
 
 
 def _describe_watch(watch: WatchStatus) -> str:
@@ -344,7 +349,7 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
     succeeded = find(status.conditions, reasons.SUCCEEDED)
     if succeeded is None:
         yield "the operator has not processed it yet"
-    elif instead is not None and phase is Phase.SUCCEEDED:
+    elif instead is not None and phase is Phase.SUCCEEDED and _targets_of(promotion, environment):
         yield "it was deployed and verified at the time"
     elif succeeded.message:
         yield succeeded.message if instead is None else f"when it ended: {succeeded.message}"

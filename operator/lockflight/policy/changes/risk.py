@@ -127,7 +127,13 @@ def failure_history(
         if p.spec.environment_ref.name == environment and p.metadata.uid not in ignored_promotions
     )
     latest = tuple(islice(deployments, HISTORY_LENGTH))
-    return sum(p.status.phase in FAILED_PHASES or failed_watch(p) is not None for p in latest), len(latest)
+    return sum(map(_has_failed, latest)), len(latest)
+
+
+def _has_failed(promotion: Promotion) -> bool:
+    # Versions that sealed no authorization did not count watch periods, and a higher risk would void approvals.
+    was_unhealthy = failed_watch(promotion) is not None and promotion.status.authorization is not None
+    return was_unhealthy or promotion.status.phase in FAILED_PHASES
 
 
 def failed_watch_in(environment: str, release: Release, ignored_promotions: Collection[str] = ()) -> bool:

@@ -88,7 +88,9 @@ class TargetHistory:
             return frozenset(each.version.replace("_", "+") for each in (*labeled, *deployed))
         last = self.last_change()
         release = self.releases.get(last.spec.release_ref.name) if last is not None else None
-        return frozenset(filter(None, (self.shown and self.shown.version, release and release.spec.version)))
+        return frozenset(
+            filter(None, (self.shown.version if self.shown else None, release.spec.version if release else None))
+        )
 
     def last_change(self) -> Promotion | None:
         """The promotion that changed the target last, and was not backed out; None if that one was deleted."""

@@ -370,7 +370,7 @@ async def _note_deployed(
     difference = await asyncio.to_thread(difference_from, revision)
     if difference is None:
         return None
-    # Both renderings are approved, and Helm installs anew after a removal, although its numbers go on.
+    # The renderings for an installation and for an upgrade are both approved, so either is enough.
     if await asyncio.to_thread(difference_from, _FIRST_INSTALLATION) is None:
         return None
     return Failure(f"component {component.name}: {difference}", summary=f"Component {component.name} is not as planned")

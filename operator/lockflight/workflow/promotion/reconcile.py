@@ -257,9 +257,8 @@ def _ask_to_give_way(deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdic
     closed = {each.verdict.reason for each in verdicts if not each.verdict.open} - {reasons.TICKET_READING_DUE}
     is_approved = any(v.gate == reasons.CHANGE_CONTROL and v.verdict.outcome is Outcome.PASSED for v in verdicts)
     is_approved_emergency = is_approved and snapshot.change is not None and is_emergency(snapshot.change)
-    if closed != {reasons.TARGET_BUSY} or not (
-        is_approved_emergency or snapshot.promotion.spec.action is Action.ROLLBACK
-    ):
+    is_urgent = is_approved_emergency or snapshot.promotion.spec.action is Action.ROLLBACK
+    if not is_urgent or closed != {reasons.TARGET_BUSY}:
         return None
     for peer in deps.store.others_into_target(snapshot.promotion).open:
         running = deps.executions.get(peer.metadata.uid)
@@ -285,11 +284,8 @@ async def _end_without_deploying(
     status = status_with_gates(promotion.status, snapshot, verdicts)
     # If something else was deployed since, this release no longer runs in the clusters that it reached.
     # After a failed watch period, the message says what follows.
-    left = (
-        ""
-        if decision.reason in (reasons.OVERTAKEN, reasons.UNHEALTHY)
-        else describe_waves(promotion, promotion.status.waves)
-    )
+    may_continue = decision.reason not in (reasons.OVERTAKEN, reasons.UNHEALTHY)
+    left = describe_waves(promotion, promotion.status.waves) if may_continue else ""
     message = "; ".join(filter(None, (decision.message, left)))
     if decision.phase is Phase.FAILED and status.execution is not None:
         summary = "A cluster did not pass its watch period, so the next one does not follow"
