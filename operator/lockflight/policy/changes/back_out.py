@@ -93,7 +93,9 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
     if not deployed:
         return None
     name, until = change.metadata.name, back_out_until(change, rollbacks)
-    if change.status.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW):
+    # In the first seconds of a deployment, the change has its use, but not yet the phase Implement.
+    is_deploying = any(p.metadata.uid in deployed for p in TargetPromotions.of(s.other_promotions).open)
+    if change.status.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW) and not is_deploying:
         return BackOut(
             covered=False,
             message=(
