@@ -8,8 +8,9 @@ from pathlib import Path
 from time import monotonic
 
 from tests.upgrade.history import build_history
-from tests.upgrade.installation import RELEASED, Installation
+from tests.upgrade.installation import Installation
 from tests.upgrade.journey import Checks, Journey
+from tests.upgrade.releases import LATEST, RELEASED, commit_of
 
 
 def upgrade_from(commit: str) -> tuple[bool, str]:
@@ -31,8 +32,9 @@ def upgrade_from(commit: str) -> tuple[bool, str]:
 
 def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="make test-upgrade", description=__doc__)
-    parser.add_argument("commits", nargs="*", default=list(RELEASED), help="default: all released commits")
-    results = [upgrade_from(commit) for commit in parser.parse_args(arguments).commits]
+    meaning = f"{LATEST} is the latest released commit; default: all released commits"
+    parser.add_argument("commits", nargs="*", default=list(RELEASED), help=meaning)
+    results = [upgrade_from(commit_of(name)) for name in parser.parse_args(arguments).commits]
     print("\n".join(summary for _, summary in results))
     return 0 if all(passed for passed, _ in results) else 1
 

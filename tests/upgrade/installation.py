@@ -6,7 +6,7 @@ import subprocess
 import sys
 import tarfile
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -25,9 +25,7 @@ from tests.documents import ROOT
 from tests.e2e.operators import PEOPLE
 from tests.e2e.stack import Stack
 from tests.signing import pem
-
-RELEASED = {"3ed3e84": 1, "77e34312": 2}
-"""The released commits, with the format in which each stores objects. Any other commit counts as the latest format."""
+from tests.upgrade.releases import RELEASED
 
 HUB, TARGET = "hub", "prod-eu"
 OLD_DIGEST, NEW_DIGEST = "sha256:" + "1" * 64, "sha256:" + "2" * 64
@@ -129,13 +127,18 @@ class Installation:
         return str(pod["containers"][0]["image"].partition("@")[2])
 
     def start_operator(self) -> None:
-        """Start what the Deployment names. The released commit uses the program helm, so that no Go is built."""
-        old = {"PYTHONPATH": str(self.source / "operator"), "LOCKFLIGHT_HELM_ENGINE": "program"}
+        """Start what the Deployment names. No Go is built: without its engine, a release uses the program helm."""
+        engine = "engine" if self._has_todays_engine() else "program"
+        old = {"PYTHONPATH": str(self.source / "operator"), "LOCKFLIGHT_HELM_ENGINE": engine}
         digest = self.image_digest()
         log = self.folder / ("old-operator.log" if digest == OLD_DIGEST else "new-operator.log")
         extra = {OLD_DIGEST: old, NEW_DIGEST: {}}[digest]
         self.process = operator.start(self.hub, self.folder / "operator", extra_env=extra, log=log)
         self.process.wait_ready(180)
+
+    def _has_todays_engine(self) -> bool:
+        command = ["git", "diff", "--quiet", self.commit, "--", "tools/helm-engine", "tools/go.mod"]
+        return subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
     def stop_operator(self) -> None:
         if self.process is not None:
@@ -144,10 +147,18 @@ class Installation:
 
     def old_lockflight(self, person: str, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         """Run the command of the released commit. With ``check``, fail unless it succeeds."""
-        env = self.hub.env_for(person) | {"PYTHONPATH": str(self.source / "operator")}
-        return run(
-            sys.executable, "-c", "from lockflight.cli.main import main; main()", *arguments, env=env, check=check
-        )
+        start = "from lockflight.cli.main import main; main()"
+        return run(sys.executable, "-c", start, *arguments, env=self._old_env(person), check=check)
+
+    def old_queries(self, lines: Iterable[Sequence[str]]) -> list[subprocess.CompletedProcess[str]]:
+        """Run commands of the released commit as the administrator, in one process, whether or not they succeed."""
+        script, given = str(Path(__file__).with_name("queries.py")), json.dumps(list(lines))
+        done = run(sys.executable, "-P", script, env=self._old_env("admin"), stdin=given)
+        return [subprocess.CompletedProcess(**each) for each in json.loads(done.stdout)]
+
+    def _old_env(self, person: str) -> dict[str, str]:
+        """With bytecode, or every command would compile the unpacked sources again."""
+        return self.hub.env_for(person) | {"PYTHONPATH": str(self.source / "operator"), "PYTHONDONTWRITEBYTECODE": ""}
 
     def administrator_env(self) -> dict[str, str]:
         """The environment of somebody who has a context for each cluster, and this checkout's command."""
@@ -168,6 +179,8 @@ class Installation:
         assert done.returncode == 0, f"commit {self.commit} is not in this clone: run git fetch --unshallow"
         with tarfile.open(fileobj=io.BytesIO(done.stdout)) as files:
             files.extractall(self.source, filter="data")
+        # The chart tells versions apart by its files, which are still the same right after a release.
+        (self.source / "charts/lockflight/files/commit.txt").write_text(self.commit)
 
     def _create_archive_volume(self) -> None:
         """Without it, the operator's pod would not be scheduled, and `helm --wait` would not end."""

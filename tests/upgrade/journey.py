@@ -4,7 +4,6 @@ import base64
 import gzip
 import json
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from time import monotonic
@@ -56,10 +55,8 @@ class Journey:
         """Start with the old operator running. Raises AssertionError if the operator cannot be upgraded."""
         site = self.site
         lines = scripts.command_lines(site)
-        with ThreadPoolExecutor(2) as pool:
-            # The list of `audit population` is incomplete until the operator has compared the target cluster.
-            results = pool.map(lambda words: site.old_lockflight("admin", *words, check=False), lines.values())
-            old_results = dict(zip(lines, results, strict=True))
+        # The list of `audit population` is incomplete until the operator has compared the target cluster.
+        old_results = dict(zip(lines, site.old_queries(lines.values()), strict=True))
         never_accepted = scripts.refused_examples(site).keys()
         before = Stored.read(site)
 

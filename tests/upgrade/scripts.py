@@ -18,25 +18,24 @@ _SAME = (
     "-n frozen diff waiting",
     "-n standard cab agenda",
 )
-_BY_FORMAT = {
-    1: (
-        "-n frozen plan frozen-1.1.0 --to production",
-        "-n by-hand drift show production --application by-hand",
-        "-n frozen promote frozen-1.1.0 production",
-        f"audit population {_PERIOD} --root lockflight-system",
-    ),
-    2: (
-        "-n frozen plan frozen-1.1.0 --env production",
-        "-n by-hand drift show --env production",
-        "-n frozen promote frozen-1.1.0 --env production",
-        f"audit population {_PERIOD} --root-namespace lockflight-system",
-    ),
-}
+_IN_FORMAT_1 = (
+    "-n frozen plan frozen-1.1.0 --to production",
+    "-n by-hand drift show production --application by-hand",
+    "-n frozen promote frozen-1.1.0 production",
+    f"audit population {_PERIOD} --root lockflight-system",
+)
+_SINCE_FORMAT_2 = (
+    "-n frozen plan frozen-1.1.0 --env production",
+    "-n by-hand drift show --env production",
+    "-n frozen promote frozen-1.1.0 --env production",
+    f"audit population {_PERIOD} --root-namespace lockflight-system",
+)
 
 
 def command_lines(site: Installation) -> dict[str, list[str]]:
     """Commands that change nothing and print JSON, with their arguments."""
-    return {line: [*shlex.split(line), "-o", "json"] for line in (*_SAME, *_BY_FORMAT[site.format])}
+    own = _IN_FORMAT_1 if site.format == 1 else _SINCE_FORMAT_2
+    return {line: [*shlex.split(line), "-o", "json"] for line in (*_SAME, *own)}
 
 
 def fields(output: str) -> set[str]:
