@@ -13,11 +13,11 @@ import sys
 import tempfile
 from pathlib import Path
 
+from build_image import write_operator_image
 from provision.environment import Environment
 from provision.files import digest, write_text
 from provision.golang import GoBuild, program_name, required_modules, version_flags
 from provision.images import Image
-from provision.operator_image import OperatorImage
 from provision.steps import ProvisionError, Step
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -58,10 +58,7 @@ def main() -> int:
         build_programs(GoBuild(ROOT / "tools", WORK, environment))
         write_image("pause")
         write_image("busybox", "httpd", "wget", "false")
-        # After `make demo` there is no engine yet; the operator does without it.
-        helm = [file for name in ("helm", "helm-engine") if (file := WORK / "bin" / name).is_file()]
-        image = OperatorImage(ROOT, environment, helm, INTO / "operator")
-        image.write(INTO / "images" / "lockflight")
+        write_operator_image()
     except ProvisionError as error:
         print(f"\n{error}", file=sys.stderr)
         return 1
@@ -80,13 +77,14 @@ def build_programs(golang: GoBuild) -> None:
     step = Step("runc from source")
     static = ["-tags", "seccomp netgo osusergo", "-ldflags", "-s -w -extldflags -static"]
     command: list[str | Path] = [go, "build", *FLAGS, *static, "-o", into / "runc", RUNC]
-    step.run(command, env={**env, "CGO_ENABLED": "1"}, cwd=MODULES)
+    step.run_downloading(command, env={**env, "CGO_ENABLED": "1"}, cwd=MODULES)
     step.done()
     versions = " ".join(["-s -w", *version_flags(required_modules(MODULES / "go.mod"))])
     for package in PACKAGES:
         name = program_name(package)
         step = Step(f"{name} from source")
-        step.run([go, "build", *FLAGS, "-ldflags", versions, "-o", into / name, package], env=env, cwd=MODULES)
+        command = [go, "build", *FLAGS, "-ldflags", versions, "-o", into / name, package]
+        step.run_downloading(command, env=env, cwd=MODULES)
         step.done()
     write_text(stamp, want)
 

@@ -1,0 +1,1 @@
+"""Starts every process from the operator's image, as the charts do: ``make test-image``."""

@@ -1,0 +1,128 @@
+"""Start all five processes from the operator's image, as the charts do, and wait until each one is ready."""
+
+import argparse
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from pathlib import Path
+from time import monotonic
+from typing import Any
+
+from lockflight.devcluster import Cluster
+from lockflight.devcluster.access import http_status, https_status
+from lockflight.devcluster.node.requirements import image
+from lockflight.devcluster.operator import OperatorProcess
+from tests.documents import ROOT
+from tests.image.containers import Container
+from tests.image.engines import Docker, Unshare
+from tests.image.installation import AGENT, OPERATOR, PROCESSES, Installation
+from tests.waiting import eventually
+
+Engine = Docker | Unshare
+
+_PROGRAMS = {
+    "helm": ("helm", "version"),
+    "helm-engine": ("python", "-c", "import shutil, sys; sys.exit(shutil.which('helm-engine') is None)"),
+}
+"""What the operator starts only when it deploys."""
+
+
+@contextmanager
+def started(engine: Engine, container: Container, cluster: Cluster, port: int) -> Iterator[OperatorProcess]:
+    """The running container. It also ends with the cluster, if this process is killed."""
+    log = cluster.log(f"container-{container.name}")
+    with engine.command(container) as command, log.open("wb") as file:
+        child = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, start_new_session=True)
+        process = OperatorProcess(child, log, port, file)
+        try:
+            cluster.adopt(container.name, child.pid)
+            yield process
+        finally:
+            process.stop(10)
+
+
+def is_ready(deployment: Mapping[str, Any], process: OperatorProcess) -> bool:
+    """Whether its readiness probe succeeds. The agent has none, and has to reach the operator instead."""
+    if deployment["metadata"]["name"] == AGENT:
+        return "connected to the hub" in process.log.read_text(errors="replace")
+    probe = deployment["spec"]["template"]["spec"]["containers"][0]["readinessProbe"]["httpGet"]
+    if probe.get("scheme") == "HTTPS":
+        return https_status(process.port, probe["path"], None) == 200
+    return http_status(process.port, probe["path"]) == 200
+
+
+def problem_of(deployment: Mapping[str, Any], process: OperatorProcess) -> str:
+    """Wait until it is ready. Returns why it is not, or nothing."""
+    try:
+        eventually(lambda: not process.alive or is_ready(deployment, process), "it to be ready")
+    except AssertionError as error:
+        return f"{error}\n{process.tail()}"
+    return ""
+
+
+def problems_in(engine: Engine, cluster: Cluster, folder: Path) -> dict[str, str]:
+    """For each process and program, what is wrong with it, or nothing."""
+    installation = Installation(cluster, folder)
+    installation.install()
+    deployments = installation.deployments()
+    assert {*deployments} == {*PROCESSES}, f"the charts have {[*deployments]}: update tests/image/installation.py"
+    containers = {name: installation.container(deployments[name]) for name in PROCESSES}
+    with ExitStack() as running:
+        processes = {
+            name: running.enter_context(started(engine, container, cluster, installation.port(name)))
+            for name, container in containers.items()
+        }
+        problems = {name: problem_of(deployments[name], process) for name, process in processes.items()}
+        for name, command in _PROGRAMS.items():
+            with engine.command(replace(containers[OPERATOR], name=name, command=command)) as line:
+                done = subprocess.run(line, capture_output=True, text=True, check=False, timeout=180)
+            problems[name] = f"exit code {done.returncode}\n{done.stderr}" if done.returncode else ""
+        # At the end, so that a process also fails if it was ready at first.
+        ended = {name: process for name, process in processes.items() if not process.alive}
+        return problems | {name: f"exit code {each.process.returncode}\n{each.tail()}" for name, each in ended.items()}
+
+
+def engine_for(tag: str | None, folder: Path) -> Engine:
+    """Docker for an image that it has; without one, the image is built first."""
+    if tag:
+        if subprocess.run(["docker", "image", "inspect", tag], stdout=subprocess.DEVNULL, check=False).returncode:
+            sys.exit(f"Docker has no image {tag}, or does not run: docker build --tag {tag} .")
+        return Docker(tag)
+    if sys.platform != "linux" or os.geteuid() != 0:
+        sys.exit(
+            "Without Docker, this needs Linux and root. "
+            "With it: docker build --tag lockflight:test . && make test-image ARGS='--image lockflight:test'"
+        )
+    if code := subprocess.run([sys.executable, ROOT / "tools/build_image.py"], check=False).returncode:
+        sys.exit(code)
+    return Unshare(image("lockflight"), folder)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="make test-image", description=__doc__)
+    parser.add_argument("--image", help="an image that Docker has (default: build one without Docker; needs root)")
+    tag = parser.parse_args().image
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with tempfile.TemporaryDirectory(prefix="lockflight-image-") as name:
+        folder = Path(name)
+        engine = engine_for(tag, folder)
+        began = monotonic()
+        cluster = Cluster.up(folder / "cluster", nodes=1)
+        try:
+            problems = problems_in(engine, cluster, folder)
+        finally:
+            cluster.down()
+    for process, problem in problems.items():
+        print(f"{'FAILED' if problem else 'ok':<6} {process:<22} {problem}".rstrip())
+    failed = sum(map(bool, problems.values()))
+    print(f"This took {monotonic() - began:.0f} s.\n{len(problems) - failed} passed, {failed} failed")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

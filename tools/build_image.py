@@ -1,0 +1,28 @@
+"""Build the operator's image without Docker, for `make test-image` and `make real-node`."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+from provision.environment import Environment
+from provision.operator_image import OperatorImage
+from provision.steps import ProvisionError
+
+ROOT = Path(__file__).resolve().parent.parent
+WORK = ROOT / ".tools"
+INTO = WORK / "node"
+
+
+def write_operator_image() -> None:
+    """Write the image if it is missing or out of date. Raises `ProvisionError`."""
+    # After `make demo` there is no engine yet; the operator does without it.
+    helm = [file for name in ("helm", "helm-engine") if (file := WORK / "bin" / name).is_file()]
+    OperatorImage(ROOT, Environment(ROOT), helm, INTO / "operator").write(INTO / "images" / "lockflight")
+
+
+if __name__ == "__main__":
+    try:
+        write_operator_image()
+    except ProvisionError as error:
+        sys.exit(f"\n{error}")
