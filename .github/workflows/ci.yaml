@@ -39,6 +39,45 @@ jobs:
           cache-dependency-path: tools/go.sum
       - run: .ci/run
 
+  slow:
+    name: the long scenarios, part ${{ matrix.shard }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1/3, 2/3, 3/3]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tools/go.mod
+          cache-dependency-path: tools/go.sum
+      # In the order of the files, as in .ci/run.
+      - run: make test-slow SHARD=${{ matrix.shard }} ARGS='-p no:randomly'
+
+  older:
+    name: the main job on Kubernetes 1.34
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tools/go.mod
+          cache-dependency-path: tools/go.sum
+      - run: make test-older KUBERNETES=1.34
+
   kind:
     name: the main job on kind
     runs-on: ubuntu-latest
@@ -75,20 +114,22 @@ jobs:
       - run: make test-fast ARGS="-m 'not cluster'"
 
   image:
-    name: build the image
+    name: all five processes start from the image
     runs-on: ubuntu-latest
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tools/go.mod
+          cache-dependency-path: tools/go.sum
       - run: docker build --tag lockflight:ci .
-      - name: Its programs start without a network and without a writable disk
-        run: |
-          run() { docker run --rm --network none --read-only --tmpfs /tmp lockflight:ci "$@"; }
-          run python -c 'import lockflight.main, lockflight.bootstrap'
-          run helm version
-          run python -c 'import shutil, sys; sys.exit(shutil.which("helm-engine") is None)'
+      - run: make test-image ARGS='--image lockflight:ci'
 
   docs:
     name: build the documentation

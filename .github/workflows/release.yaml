@@ -40,18 +40,23 @@ jobs:
           printf 'version=%s\nimage=ghcr.io/%s\n' "$version" "$repository" >> "$GITHUB_OUTPUT"
 
   test:
-    name: check and test
+    name: every suite
+    needs: version
+    permissions:
+      contents: read
+    uses: ./.github/workflows/suites.yaml
+
+  processes:
+    name: all five processes start from the image
     needs: version
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 60
     permissions:
       contents: read
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-          # The upgrade test installs the previous release from the history.
-          fetch-depth: 0
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
@@ -59,7 +64,8 @@ jobs:
         with:
           go-version-file: tools/go.mod
           cache: false
-      - run: .ci/run
+      - run: docker build --tag lockflight:ci .
+      - run: make test-image ARGS='--image lockflight:ci'
 
   packages:
     name: wheel and charts
@@ -98,7 +104,7 @@ jobs:
 
   image:
     name: image for amd64 and arm64
-    needs: [version, test, packages]
+    needs: [version, test, processes, packages]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:

@@ -1,0 +1,95 @@
+# Every suite of `make test-all`, each as a job. The list is in tools/suites/catalog.py.
+name: suites
+
+on:
+  workflow_call:
+    inputs:
+      cache:
+        description: Use programs that earlier runs have built
+        type: boolean
+        default: false
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  list:
+    name: list the suites
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      suites: ${{ steps.list.outputs.suites }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: list
+        run: |
+          suites=$(python3 tools/test_all.py --matrix)
+          echo "suites=$suites" >> "$GITHUB_OUTPUT"
+
+  suite:
+    name: ${{ matrix.suite.name }}
+    needs: list
+    runs-on: ubuntu-latest
+    timeout-minutes: ${{ matrix.suite.minutes }}
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: ${{ fromJSON(needs.list.outputs.suites) }}
+    env:
+      SUITE: ${{ matrix.suite.name }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          # The test of upgrades installs earlier commits.
+          fetch-depth: 0
+      - uses: actions/setup-python@v5
+        with:
+          python-version: ${{ matrix.suite.python }}
+      - uses: actions/setup-go@v5
+        with:
+          # The newest Go that a suite needs.
+          go-version-file: tools/node/go.mod
+          cache: false
+      - if: inputs.cache
+        uses: actions/cache@v4
+        with:
+          path: |
+            .tools/bin
+            .tools/gitops
+            .tools/canaries
+            .tools/node/bin
+            .tools/node/.built
+          key: ${{ matrix.suite.name }}-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('tools/**') }}
+      - if: matrix.suite.packages
+        name: Install Debian packages
+        env:
+          PACKAGES: ${{ matrix.suite.packages }}
+        run: sudo apt-get update && xargs sudo apt-get install --yes --no-install-recommends <<< "$PACKAGES"
+      - if: matrix.suite.kind
+        run: go install sigs.k8s.io/kind@v0.33.0 && echo "$(go env GOPATH)/bin" >> "$GITHUB_PATH"
+      - if: matrix.suite.charts
+        name: Package the sample chart, and pull those that the variable PUBLISHED_CHARTS names
+        env:
+          PUBLISHED_CHARTS: ${{ vars.PUBLISHED_CHARTS }}
+        run: |
+          python3 tools/bootstrap.py --cache .tools --only helm
+          .tools/bin/helm package charts/sample-app --destination "$RUNNER_TEMP/charts"
+          xargs --no-run-if-empty --max-args 1 .tools/bin/helm pull --destination "$RUNNER_TEMP/charts" <<< "$PUBLISHED_CHARTS"
+          echo "CHARTS=$RUNNER_TEMP/charts" >> "$GITHUB_ENV"
+      - name: Run the suite
+        env:
+          AS_ROOT: ${{ matrix.suite.root }}
+        run: |
+          command=(python3 tools/test_all.py --verbose "$SUITE")
+          if [ "$AS_ROOT" = true ]; then
+            # Root needs the Python and the Go of the steps above.
+            command=(sudo env "PATH=$PATH" "${command[@]}")
+          fi
+          "${command[@]}"

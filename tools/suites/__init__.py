@@ -1,0 +1,1 @@
+"""What `make test-all` and the workflows run. Needs only the standard library."""
