@@ -7,16 +7,18 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from time import monotonic
 from typing import Any
 
 from lockflight.devcluster import Cluster
-from lockflight.devcluster.access import http_status, https_status
+from lockflight.devcluster.access import https_status
 from lockflight.devcluster.node.requirements import image
 from lockflight.devcluster.operator import OperatorProcess
+from lockflight.devcluster.state import LOOPBACK
 from tests.documents import ROOT
 from tests.image.containers import Container
 from tests.image.engines import Docker, Unshare
@@ -53,7 +55,13 @@ def is_ready(deployment: Mapping[str, Any], process: OperatorProcess) -> bool:
     probe = deployment["spec"]["template"]["spec"]["containers"][0]["readinessProbe"]["httpGet"]
     if probe.get("scheme") == "HTTPS":
         return https_status(process.port, probe["path"], None) == 200
-    return http_status(process.port, probe["path"]) == 200
+    headers = {header["name"]: header["value"] for header in probe.get("httpHeaders", [])}
+    with closing(HTTPConnection(LOOPBACK, process.port, timeout=5)) as connection:
+        try:
+            connection.request("GET", probe["path"], headers=headers)
+            return connection.getresponse().status == 200
+        except (OSError, HTTPException):
+            return False
 
 
 def problem_of(deployment: Mapping[str, Any], process: OperatorProcess) -> str:
