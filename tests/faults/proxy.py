@@ -73,7 +73,7 @@ class Traffic:
 
     changes: list[Change] = field(default_factory=list)
     last: dict[bytes, float] = field(default_factory=dict)
-    """By stack: the time of the last request that belongs to a reconciliation."""
+    """By stack: when a request that belongs to a reconciliation last began or ended."""
 
 
 class Proxy:
@@ -139,10 +139,16 @@ class Proxy:
 
     async def _handle(self, session: aiohttp.ClientSession, request: Any) -> web.StreamResponse:
         body = await request.read()
+        is_work = not _NO_CHANGE.search(request.path) and "watch" not in request.query
+        stacks = {*_STACK.findall(request.path.encode()), *_STACK.findall(body)} if is_work else set()
+        self.traffic.last |= dict.fromkeys(stacks, monotonic())
+        try:
+            return await self._answer(session, request, body)
+        finally:
+            self.traffic.last |= dict.fromkeys(stacks, monotonic())
+
+    async def _answer(self, session: aiohttp.ClientSession, request: Any, body: bytes) -> web.StreamResponse:
         change = _change(request, body)
-        if not _NO_CHANGE.search(request.path) and "watch" not in request.query:
-            for stack in {*_STACK.findall(request.path.encode()), *_STACK.findall(body)}:
-                self.traffic.last[stack] = monotonic()
         fate: Fate = "pass"
         if change is not None:
             self.traffic.changes.append(change)

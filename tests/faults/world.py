@@ -17,7 +17,7 @@ from typing import Any
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import STACK_LABEL
-from lockflight.api.kinds import BY_NAME, LIVING, AnyObject
+from lockflight.api.kinds import BY_NAME, AnyObject
 from lockflight.api.promotion import Phase
 from lockflight.devcluster.operator import NAMESPACE
 from lockflight.policy.terms import plan as ours
@@ -33,6 +33,8 @@ _UNIQUE = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}|[0-9a-f]{12,64}|20[0-9]{2}-[0-9
 """Values that differ in each run: UIDs, digests, and times."""
 _PAUSE = 0.7
 """After so many seconds without requests, the operator may have nothing to do."""
+_READ_AGAIN = 10
+"""A stack without requests is read only after so many seconds. Polling dozens of them would starve the proxy."""
 _numbers = itertools.count(1)
 _PEOPLE = {"approvers": {role: [{"kind": "Group", "name": role}] for role in ("cab", "ecab")}}
 _ANY_STACK = "faults00000"
@@ -104,15 +106,29 @@ class ClusterWorld(World):
         """Wait until the operator has nothing to do."""
         deadline = monotonic() + MAX_WAIT
         await asyncio.sleep(0.3)
+        read_at, longest_pause = -inf, inf
         # Reading takes time, in which the operator may have gone on. So its last request is looked at afterwards.
-        while self._idle < _PAUSE or await asyncio.to_thread(self._longest_pause) > self._idle:
+        while self._last_request >= read_at or self._idle < longest_pause:
             assert monotonic() < deadline, f"the operator never comes to rest: {self._there.summary()}"
-            await asyncio.sleep(0.2)
+            if self._is_worth_reading(read_at):
+                read_at = monotonic()
+                longest_pause = await asyncio.to_thread(self._longest_pause)
+            else:
+                await asyncio.sleep(0.1)
+
+    def _is_worth_reading(self, read_at: float) -> bool:
+        """Whether the operator pauses, and the stack may have changed since it was last read."""
+        may_have_changed = self._last_request >= read_at or monotonic() - read_at > _READ_AGAIN
+        return may_have_changed and self._idle > _PAUSE
+
+    @property
+    def _last_request(self) -> float:
+        return self.operator.proxy.traffic.last.get(self.stack.encode(), 0)
 
     @property
     def _idle(self) -> float:
         """The number of seconds since the operator's last request for this stack."""
-        return monotonic() - self.operator.proxy.traffic.last.get(self.stack.encode(), 0)
+        return monotonic() - self._last_request
 
     def _longest_pause(self) -> float:
         """After how many seconds without requests the operator has nothing to do."""
@@ -135,7 +151,9 @@ class ClusterWorld(World):
         return await asyncio.to_thread(self._there.get, BY_NAME[kind].plural, name)
 
     async def objects(self) -> Sequence[AnyObject]:
-        found = [(kind, await asyncio.to_thread(self._there.objects, kind.plural)) for kind in LIVING]
+        """Only those that the final state consists of."""
+        kinds = [BY_NAME[name] for name in ("Promotion", "ChangeRequest", "Release")]
+        found = [(kind, await asyncio.to_thread(self._there.objects, kind.plural)) for kind in kinds]
         return [kind.model.model_validate(obj) for kind, objects in found for obj in objects]
 
     async def _revisions(self, environment: str) -> tuple[Revision, ...]:
@@ -172,16 +190,16 @@ class ClusterWorld(World):
 
     async def ends(self, wanted: Mapping[str, Any], seconds: float = MAX_WAIT) -> dict[str, Any]:
         """Wait until the final state is ``wanted``. Returns the last state."""
-        deadline = monotonic() + seconds
-        pause = _PAUSE / 2
-        while True:
-            # Reading everything takes so long that it would delay the operator.
-            if self._idle > _PAUSE or monotonic() > deadline:
-                state = await self.end()
-                if state == wanted or monotonic() > deadline:
+        deadline, read_at = monotonic() + seconds, -inf
+        while monotonic() < deadline:
+            if self._is_worth_reading(read_at):
+                read_at = monotonic()
+                # Reading everything takes so long that it would delay the operator.
+                executes = any(phase and phase.executing for phase in await asyncio.to_thread(self._phases))
+                if not executes and (state := await self.end()) == wanted:
                     return state
-                pause = min(pause * 1.5, 3)
-            await asyncio.sleep(pause)
+            await asyncio.sleep(0.2)
+        return await self.end()
 
     async def reaches(self, promotion: str, phase: str, seconds: float = MAX_WAIT) -> None:
         """Wait until a promotion is in ``phase``."""
@@ -200,10 +218,13 @@ class ClusterWorld(World):
         return self._there.summary()
 
     def remove(self) -> None:
-        """Delete everything."""
+        """Delete everything. With the rights of a thousand stacks left behind, every request would become slow."""
         self._there.remove()
-        for environment in self.environments:
-            self._admin.delete("namespace", self.target(environment))
+        for manifest in sorted(self._applied):
+            obj = json.loads(manifest.replace(_ANY_STACK, self.stack))
+            namespace = obj["metadata"].get("namespace", "")
+            if namespace in ("", NAMESPACE) and self.stack in obj["metadata"]["name"]:
+                self._admin.delete(obj["kind"].lower(), obj["metadata"]["name"], namespace)
 
     @property
     def environments(self) -> Sequence[str]:

@@ -118,7 +118,7 @@ async def end(world: World, records: Iterable[AuditRecord], *, messages: bool = 
     """
     state: dict[str, Any] = {}
     for obj in await world.objects():
-        status, name = (await world.status(obj.kind, obj.metadata.name)), f"{obj.kind} {obj.metadata.name}"
+        status, name = obj.status.dump(), f"{obj.kind} {obj.metadata.name}"
         match obj.kind:
             case "Promotion":
                 rows = [(v["name"], v["state"]) for v in status.get("verification", ())]
