@@ -27,7 +27,7 @@ PROGRAMS :=
 else
 PROGRAMS := --only helm,kubectl,registry,helm-engine
 TESTS    := tests/e2e
-ONLY     := and not embedded
+ONLY     := -m 'not embedded'
 # Workers find each other's cluster by its state folder, which a foreign one does not have.
 WORKERS  := 0
 endif
@@ -53,13 +53,13 @@ demo: ## Promote a release to production on a local cluster, step by step (KEEP=
 	@$(RUN) lockflight.cli.main demo $(if $(KEEP),--keep)
 
 test: setup ## Test every gate, every policy, and the main job on a real API server
-	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'not slow $(ONLY)' $(ARGS)
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part quick $(ONLY) $(ARGS)
 
 test-core: setup ## Run the long scenarios that every change has to pass
-	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'core $(ONLY)' $(ARGS)
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part core $(ONLY) $(ARGS)
 
 test-slow: setup ## Run all other long scenarios, or a part of them: SHARD=1/3
-	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) -m 'slow and not core $(ONLY)' $(if $(SHARD),--shard $(SHARD)) $(ARGS)
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part slow $(ONLY) $(if $(SHARD),--shard $(SHARD)) $(ARGS)
 
 test-all: ## Run every suite, continue where the last run stopped, and end with a table (takes hours)
 	@$(PYTHON) tools/test_all.py $(ARGS)
@@ -68,7 +68,7 @@ test-image: setup ## Start all five processes from the built image, as the chart
 	@$(RUN) tests.image $(ARGS)
 
 times: setup ## Print the processor time and clock time of each module of `make test` and `make test-core`
-	@$(RUN) pytest $(PARALLEL) $(WORKERS) -q --times -p no:randomly -m 'core or not slow' $(ARGS)
+	@$(RUN) pytest $(PARALLEL) $(WORKERS) -q --times -p no:randomly --part quick --part core $(ARGS)
 
 test-fast: setup ## Run the tests that need no cluster, for example before a commit
 	@$(RUN) pytest $(PARALLEL) auto -m 'not cluster and not slow' $(ARGS)
@@ -85,7 +85,7 @@ test-faults: setup ## Crash the operator at every write request, and inject all 
 test-charts: setup ## Take each packaged chart in CHARTS=FOLDER to production, upgrade it, look for drift, and roll it back
 	@$(RUN) tests.packaged "$(or $(CHARTS),$(error name a folder with packaged charts: make test-charts CHARTS=FOLDER))" $(ARGS)
 
-test-upgrade: setup ## Upgrade from each released commit, or FROM=COMMIT, as documented, and check that nothing is lost
+test-upgrade: setup ## Upgrade from each released commit, or FROM=COMMIT or FROM=latest, as documented, and check that nothing is lost
 	@$(RUN) tests.upgrade $(FROM)
 
 screenshots: setup ## Write a screenshot of each web page to dist/screenshots, and renew docs/pipeline.png
@@ -106,7 +106,7 @@ test-older: older-kubernetes ## Run only the main job on older Kubernetes, or on
 older-kubernetes: setup
 	@for version in $(KUBERNETES); do $(PYTHON) tools/bootstrap.py --cache .tools --kubernetes $$version || exit; done
 
-gitops: setup ## Build Flux and Argo CD for `lockflight dev up --deployer` (15 minutes, once)
+gitops: setup ## Download or build Argo CD, and build Flux, for `lockflight dev up --deployer` (once)
 	@.venv/bin/python tools/build_gitops.py
 
 test-gitops: gitops ## Test with real Flux and Argo CD

@@ -16,7 +16,10 @@ from typing import Any
 import urllib3
 import yaml
 
+from tests.waiting import eventually
+
 _DISCOVERY = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+_METADATA = "application/json;g=meta.k8s.io;v=v1;as=PartialObjectMetadataList"
 _known: dict[str, dict[str, tuple[str, bool]]] = {}
 """Path and scope of each kind, by server and name of the kind."""
 
@@ -106,6 +109,16 @@ class ApiServer:
         path = self._path(obj["kind"].lower(), metadata.get("namespace", "default"))
         query = "?fieldManager=kubectl&force=true&fieldValidation=Strict"
         return self.send("PATCH", f"{path}/{metadata['name']}{query}", obj, "application/apply-patch+yaml")
+
+    def wait_for_crds(self) -> None:
+        """Wait until all CRDs are established, and their kinds can be discovered."""
+
+        def are_served() -> bool:
+            self._discover()
+            return all(crd["metadata"]["name"] in self._resources for crd in crds)
+
+        crds = self.send("GET", self._path("crd", ""), headers={"Accept": _METADATA})["items"]
+        eventually(are_served, "the kinds of all CRDs to be served")
 
     def delete(self, kind: str, name: str, namespace: str = "") -> None:
         """Delete an object without waiting for its end; no effect where it does not exist."""

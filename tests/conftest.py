@@ -21,9 +21,10 @@ import pytest
 from lockflight.devcluster.access import DEMO_PEOPLE
 from lockflight.devcluster.external import ClusterLike, open_cluster
 from tests import exploring
-from tests.slow import CORE, is_slow
+from tests.selection import is_selected
+from tests.slow import is_slow
 
-pytest_plugins = ["tests.loopback.fixtures", "tests.shards", "tests.times"]
+pytest_plugins = ["tests.loopback.fixtures", "tests.selection", "tests.times"]
 
 # Tests start Python programs all the time: without bytecode each of them would compile everything again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -49,21 +50,23 @@ def pytest_collection(session: pytest.Session) -> Generator[None, object, object
     gc.disable()
     try:
         if session.config.args == session.config.getini("testpaths"):
-            _import_share(session.config.getini("norecursedirs"))
+            _import_share(session.config)
         return (yield)
     finally:
         gc.freeze()
         gc.enable()
 
 
-def _import_share(left_out: Sequence[str]) -> None:
+def _import_share(config: pytest.Config) -> None:
     """Import one part of the tests first, each worker another one.
 
     Every worker needs all of them. In a new checkout, each one would otherwise compile all of them at the same time.
     """
     tests, workers = Path(__file__).parent, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
     number = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-    modules = [path.relative_to(tests.parent).with_suffix("").parts for path in sorted(tests.rglob("test_*.py"))]
+    paths = [path for path in sorted(tests.rglob("test_*.py")) if is_selected(path, config)]
+    modules = [path.relative_to(tests.parent).with_suffix("").parts for path in paths]
+    left_out = config.getini("norecursedirs")
     for module in [parts for parts in modules if not {*parts} & {*left_out}][number::workers]:
         # Collecting it reports what is wrong.
         with suppress(Exception):
@@ -86,8 +89,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("cluster")
         if is_slow(_module(item)):
             item.add_marker("slow")
-        if _module(item) in CORE:
-            item.add_marker("core")
         item.add_marker(pytest.mark.xdist_group(_group(item)))
         for name in _places(item):
             places.setdefault(name, len(places))

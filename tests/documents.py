@@ -1,5 +1,6 @@
 """Reads the pages of the documentation for tests."""
 
+import pickle
 import re
 import uuid
 from dataclasses import dataclass
@@ -33,7 +34,15 @@ def pages() -> list[Path]:
 
 def parsed(text: str | bytes) -> list[Any]:
     """The non-empty documents of a YAML stream, read by the C parser, which is ten times as fast."""
-    return [document for document in yaml.load_all(text, yaml.CSafeLoader) if document]
+    *first, last = (text.decode() if isinstance(text, bytes) else text).split("\n---\n")
+    pieces = [*(f"{piece}\n" for piece in first), last]
+    return [document for piece in pieces for document in pickle.loads(_pickled(piece)) if document]  # noqa: S301
+
+
+@cache
+def _pickled(text: str) -> bytes:
+    """Most of what a chart renders, such as CRDs and policies, is the same whatever the values."""
+    return pickle.dumps(list(yaml.load_all(text, yaml.CSafeLoader)))
 
 
 @cache

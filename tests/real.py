@@ -21,6 +21,7 @@ from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.terms.plan import deployer_user
 from lockflight.ports.charts import PulledChart
 from tests.apiserver import connected
+from tests.documents import parsed
 from tests.waiting import eventually
 
 SAMPLE = Path(__file__).parent / "charts" / "sample"
@@ -50,8 +51,9 @@ def apply(cluster: ClusterLike, *objects: Mapping[str, Any]) -> None:
 
 def install_crds(cluster: ClusterLike) -> None:
     """Install the CRDs, and wait until the API server serves them."""
-    cluster.kubectl("apply", "--server-side", "-f", str(asset("crds")))
-    cluster.kubectl("wait", "--for=condition=Established", "--timeout=170s", "-f", str(asset("crds")), timeout=180)
+    for path in sorted(asset("crds").glob("*.yaml")):
+        apply(cluster, *parsed(path.read_text()))
+    connected(cluster.kubeconfig()).wait_for_crds()
 
 
 def new_namespace(cluster: ClusterLike, *, deploys: bool = True, labels: Mapping[str, str] | None = None) -> str:

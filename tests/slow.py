@@ -1,4 +1,4 @@
-"""Which tests ``make test`` leaves out, besides those that have the mark ``slow`` themselves, and who runs them.
+"""Which tests ``make test`` leaves out, and which of these every change has to pass all the same.
 
 Only whole modules are listed, so that what a module prepares is prepared once. ``make times`` shows what each costs.
 """
@@ -28,6 +28,7 @@ SLOW = (
     "tests/unit/web/test_browser_forms.py",
     "tests/unit/web/test_downloads.py",
     "tests/unit/web/test_forms.py",
+    "tests/unit/web/test_pipelines_in_browser.py",
     # The same scenario, again and again with one thing changed.
     "tests/integration/admission/test_empty_fields.py",
     "tests/integration/admission/test_every_rule_is_needed.py",
@@ -68,7 +69,17 @@ CORE = (
 )
 """The slow modules of ``make test-core``, which every change has to pass. The others are left to ``make test-slow``."""
 
+PARTS = ("quick", "core", "slow")
+"""What ``make test``, ``make test-core``, and ``make test-slow`` run."""
+
 
 def is_slow(module: str) -> bool:
     """Whether ``make test`` leaves out a module, given by its path in the checkout."""
     return module not in EXCEPT and any(fnmatchcase(module, pattern) for pattern in SLOW)
+
+
+def part_of(module: str) -> str:
+    """The one of ``PARTS`` that a module belongs to."""
+    if not is_slow(module):
+        return "quick"
+    return "core" if module in CORE else "slow"

@@ -56,6 +56,12 @@ def test_a_release_reaches_production_through_every_environment(stack: Stack) ->
 
 def test_a_failed_verification_rolls_back_all_components(stack: Stack) -> None:
     stack.install([{"name": "integration", "tier": "Integration", "spec": {"exit": SMOKE}}])
+    # A first deployment has nothing to return to.
+    stack.chart("0.9.0", name="web", fails=True)
+    first = stack.release("0.9.0", components=("web",))
+    stack.wait_for_phase(f"{first}-integration", "RolledBack")
+    assert stack.deployed(f"{stack.name}-integration") == {}
+
     stack.chart("1.0.0", name="api")
     stack.chart("1.0.0", name="web")
     good = stack.release("1.0.0", components=("api", "web"))
@@ -69,15 +75,6 @@ def test_a_failed_verification_rolls_back_all_components(stack: Stack) -> None:
     assert status["verification"][0]["state"] == "Failed"
     deployed = stack.deployed(f"{stack.name}-integration")
     assert deployed == {f"{stack.name}-api": "api-1.0.0", f"{stack.name}-web": "web-1.0.0"}
-
-
-def test_a_first_deployment_that_fails_is_uninstalled(stack: Stack) -> None:
-    stack.install([{"name": "integration", "tier": "Integration", "spec": {"exit": SMOKE}}])
-    stack.chart("1.0.0", fails=True)
-    release = stack.release("1.0.0")
-
-    stack.wait_for_phase(f"{release}-integration", "RolledBack")
-    assert stack.deployed(f"{stack.name}-integration") == {}
 
 
 def test_no_environment_can_be_skipped(stack: Stack) -> None:
@@ -208,8 +205,10 @@ def test_a_rollback_needs_no_new_change_while_its_change_is_in_review(stack: Sta
     assert stack.deployed(f"{stack.name}-production") == {f"{stack.name}-app": "app-1.0.0"}
 
 
-def test_a_component_missing_in_the_next_release_is_uninstalled(stack: Stack) -> None:
-    stack.install(ONE)
+def test_a_job_verifies_a_release_and_then_a_component_that_it_lacks_is_uninstalled(stack: Stack) -> None:
+    pod = {"restartPolicy": "Never", "containers": [{"name": "check", "image": IMAGE, "command": ["true"]}]}
+    job = {"name": "regression", "job": {"timeout": "1m", "template": {"spec": {"template": {"spec": pod}}}}}
+    stack.install([{**ONE[0], "spec": {"exit": {"verification": [job]}}}])
     stack.chart("1.0.0", name="api")
     stack.chart("1.0.0", name="web")
     both = stack.release("1.0.0", components=("api", "web"))
@@ -217,22 +216,9 @@ def test_a_component_missing_in_the_next_release_is_uninstalled(stack: Stack) ->
     stack.chart("1.1.0", name="api")
     one = stack.release("1.1.0", components=("api",))
 
-    stack.wait_for_phase(f"{one}-integration", "Succeeded")
-    assert stack.deployed(f"{stack.name}-integration") == {f"{stack.name}-api": "api-1.1.0"}
-
-
-def test_a_job_can_verify_a_deployment(stack: Stack) -> None:
-    pod = {"restartPolicy": "Never", "containers": [{"name": "check", "image": IMAGE, "command": ["true"]}]}
-    job = {
-        "verification": [
-            {"name": "regression", "job": {"timeout": "1m", "template": {"spec": {"template": {"spec": pod}}}}}
-        ]
-    }
-    stack.install([{"name": "integration", "tier": "Integration", "spec": {"exit": job}}])
-    release = stack.release("1.0.0")
-
-    status = stack.wait_for_phase(f"{release}-integration", "Succeeded")
+    status = stack.wait_for_phase(f"{one}-integration", "Succeeded")
     assert status["verification"][0]["state"] == "Passed"
+    assert stack.deployed(f"{stack.name}-integration") == {f"{stack.name}-api": "api-1.1.0"}
 
 
 def _used(stack: Stack, change: str) -> list[dict[str, object]]:

@@ -10,14 +10,14 @@ from lockflight.admission.shipped import policies
 from lockflight.api import reasons
 from tests.documents import ROOT
 from tests.integration.admission.attacks import ATTACKS
-from tests.slow import EXCEPT, SLOW, is_slow
+from tests.slow import CORE, EXCEPT, SLOW, is_slow
 
 
 def in_make_test(module: Path) -> bool:
-    return not is_slow(module.relative_to(ROOT).as_posix()) and "mark.slow" not in module.read_text()
+    return not is_slow(module.relative_to(ROOT).as_posix())
 
 
-@pytest.mark.parametrize("pattern", [*SLOW, *EXCEPT])
+@pytest.mark.parametrize("pattern", [*SLOW, *EXCEPT, *CORE])
 def test_the_list_of_slow_modules_names_only_what_exists(pattern: str) -> None:
     assert any(ROOT.glob(pattern))
 

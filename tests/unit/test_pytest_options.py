@@ -1,4 +1,4 @@
-"""The options ``--times`` and ``--shard``, tried on a few small modules."""
+"""The options ``--times``, ``--part``, and ``--shard``, tried on a few small modules."""
 
 import argparse
 import os
@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from tests.documents import ROOT
-from tests.shards import shard
+from tests.selection import shard
 
 STARTS_A_SERVER = """
 import subprocess, sys
@@ -28,7 +28,7 @@ def run_pytest(folder, modules, *arguments):
     for name, text in modules.items():
         (folder / f"test_{name}.py").write_text(text)
     env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTHONPATH": str(ROOT)}
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.times", "-p", "tests.shards", *arguments]
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.times", "-p", "tests.selection", *arguments]
     return subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=True).stdout
 
 
@@ -49,6 +49,13 @@ def test_shards_have_whole_modules_and_each_of_them_once(tmp_path):
     modules = dict.fromkeys("abc", TWO_TESTS)
     outputs = [run_pytest(tmp_path, modules, "--collect-only", "--shard", part) for part in ("1/2", "2/2")]
     assert [re.findall(r"test_(\w)\.py::", output) for output in outputs] == [["a", "a", "c", "c"], ["b", "b"]]
+
+
+def test_modules_of_other_parts_are_not_even_imported(tmp_path):
+    (tmp_path / "tests/e2e").mkdir(parents=True)
+    for name, text in {"restart": TWO_TESTS, "main_job": "1 / 0", "web": "1 / 0"}.items():
+        (tmp_path / f"tests/e2e/test_{name}.py").write_text(text)
+    assert "2 passed" in run_pytest(tmp_path, {}, "--part", "core")
 
 
 @pytest.mark.parametrize("text", ["0/3", "4/3", "2", "1/0", "a/b"])

@@ -30,7 +30,9 @@ async def world(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator
     cluster: ClusterLike = get("prepared")
     admin = await KubeClient.connect(str(cluster.kubeconfig()))
     operator = await KubeClient.connect(str(operator_kubeconfig(cluster)))
-    yield RealWorld(cluster, admin, operator, tmp_path)
+    real = RealWorld(cluster, admin, operator, tmp_path)
+    yield real
+    await real.helm.close()
     await operator.close()
     await admin.close()
 

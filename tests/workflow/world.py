@@ -40,7 +40,7 @@ from tests.fakes import (
     RecordingEvents,
     RecordingMetrics,
 )
-from tests.real import apply, helm_binary, make_charts
+from tests.real import apply, helm_binary, helm_engine, make_charts
 from tests.waiting import MAX_WAIT
 from tests.workflow.faults import Faults, FaultyCluster, FaultyHelm
 from tests.workflow.process import Process
@@ -463,7 +463,7 @@ class RealWorld(ProcessWorld):
         self._admin = KubeCluster(admin, self._clock)
         self._operator = KubeCluster(operator, self._clock)
         environment = HelmEnvironment(folder, str(operator_kubeconfig(cluster)))
-        self.helm = HelmCli(helm_binary(cluster), environment, operator, self._clock)
+        self.helm = HelmCli(helm_binary(cluster), environment, operator, self._clock, engine=helm_engine(cluster))
         self._charts = make_charts(cluster, folder)
         self.events, self.metrics = RecordingEvents(), RecordingMetrics()
         self._lives = itertools.count(1)

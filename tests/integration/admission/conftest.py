@@ -1,6 +1,5 @@
 """The environment for attacks: the RBAC of the charts, the shipped policies, and real certificates."""
 
-import json
 import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
@@ -16,6 +15,7 @@ from lockflight.devcluster.cluster import Cluster
 from lockflight.devcluster.external import ClusterLike, open_cluster
 from lockflight.devcluster.operator import OperatorProcess, start_webhook
 from lockflight.devcluster.state import CommandFailedError, default_tools
+from tests.apiserver import connected
 from tests.documents import group_ids
 
 from . import attacks_archive, attacks_guard, attacks_pins
@@ -337,7 +337,7 @@ def world(cluster: ClusterLike, tmp_path_factory: pytest.TempPathFactory) -> Ite
     """The stack ``admission`` with the shipped policies. Both are deleted afterwards."""
     apply(cluster, "\n---\n".join(path.read_text() for path in sorted(CRDS.glob("*.yaml"))))
     apply(cluster, attacks_pins.CRDS)
-    cluster.kubectl("wait", "--for=condition=Established", "crd", "--all")
+    connected(cluster.kubeconfig()).wait_for_crds()
     apply(cluster, "{apiVersion: v1, kind: Namespace, metadata: {name: lockflight-system}}")
     operator = [f"--show-only=templates/{name}.yaml" for name in ("rbac", "roles", "serviceaccount")]
     apply(cluster, template(cluster, "lockflight", *operator))
@@ -381,7 +381,7 @@ def world(cluster: ClusterLike, tmp_path_factory: pytest.TempPathFactory) -> Ite
 def await_roles(cluster: ClusterLike) -> None:
     """Wait until the controller has filled the aggregated ClusterRoles."""
     for _ in attempts("ClusterRoles are put together"):
-        roles = json.loads(cluster.kubectl("get", "clusterroles", "-o", "json"))["items"]
+        roles = connected(cluster.kubeconfig()).listed("clusterroles")
         if all(role["rules"] for role in roles if "aggregationRule" in role):
             return
 

@@ -13,7 +13,7 @@ from lockflight import crdgen
 from lockflight.api.common import Cel, Duration, Schema, Time, Values, rules
 from lockflight.api.kinds import CHANGE_REQUEST, KINDS, LIVING, PROMOTION, RELEASE, STANDARD_CHANGE, Kind
 from lockflight.crdgen import NotStructuralError, generated_files, main, structural
-from tests.documents import ROOT
+from tests.documents import ROOT, parsed
 
 Json = dict[str, Any]
 
@@ -114,7 +114,7 @@ def test_only_fields_without_default_are_required() -> None:
 
 def test_a_change_has_to_say_what_and_why() -> None:
     fields = {"type", "title", "reason"}
-    crd = yaml.safe_load((ROOT / "crds/changerequests.lockflight.dev.yaml").read_text(encoding="utf-8"))
+    (crd,) = parsed((ROOT / "crds/changerequests.lockflight.dev.yaml").read_text(encoding="utf-8"))
     spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
     assert fields - set(spec["required"]) == set()
     assert [name for name in fields if spec["properties"][name].get("minLength", 1) == 0] == []

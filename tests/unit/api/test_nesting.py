@@ -12,6 +12,7 @@ from lockflight.api.schema import MOST_LEVELS, TOO_DEEP, is_nested_deeper, read_
 JSON = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
     lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner),
+    max_leaves=20,
 )
 
 

@@ -20,19 +20,20 @@ AMBIGUOUS = {"NotApplicable", *Phase}
 UNMISTAKABLE = {value for value in DEFINED.values() if re.search("[a-z][A-Z]", value)} - AMBIGUOUS
 
 
-def modules() -> dict[str, ast.Module]:
+def modules() -> dict[str, list[ast.AST]]:
+    """All nodes of each module."""
     paths = (path for path in SOURCES.rglob("*.py") if path != SOURCES / "api" / "reasons.py")
     return {
-        str(path.relative_to(SOURCES)): ast.parse(path.read_text())
+        str(path.relative_to(SOURCES)): list(ast.walk(ast.parse(path.read_text())))
         for path in paths
         if path.relative_to(SOURCES).parts[0] not in EXEMPT
     }
 
 
-def reason_positions(trees: dict[str, ast.Module]) -> dict[str, int]:
+def reason_positions(trees: dict[str, list[ast.AST]]) -> dict[str, int]:
     """Functions and classes that take a reason, with the position of that argument."""
     positions = {}
-    for node in (node for tree in trees.values() for node in ast.walk(tree)):
+    for node in (node for tree in trees.values() for node in tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             names = [argument.arg for argument in node.args.args if argument.arg != "self"]
         elif isinstance(node, ast.ClassDef):
@@ -47,9 +48,9 @@ def reason_positions(trees: dict[str, ast.Module]) -> dict[str, int]:
     return positions
 
 
-def reason_expressions(tree: ast.Module, positions: dict[str, int]) -> Iterator[ast.expr]:
+def reason_expressions(tree: list[ast.AST], positions: dict[str, int]) -> Iterator[ast.expr]:
     """What is passed as a reason or assigned to the variable ``reason``."""
-    for node in ast.walk(tree):
+    for node in tree:
         if isinstance(node, ast.Call):
             name = node.func.attr if isinstance(node.func, ast.Attribute) else getattr(node.func, "id", "")
             yield from (keyword.value for keyword in node.keywords if keyword.arg == "reason")
@@ -69,7 +70,7 @@ def literal_reasons() -> Iterator[str]:
     positions = reason_positions(trees)
     for path, tree in trees.items():
         suspects = {id(part) for value in reason_expressions(tree, positions) for part in ast.walk(value)}
-        for node in ast.walk(tree):
+        for node in tree:
             if not isinstance(node, ast.Constant) or not isinstance(node.value, str):
                 continue
             is_reason = id(node) in suspects and CAMEL_CASE.fullmatch(node.value)

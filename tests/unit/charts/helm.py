@@ -1,7 +1,6 @@
 """Charts rendered by the real Helm."""
 
 import json
-import pickle
 import subprocess
 from collections.abc import Mapping
 from functools import cache
@@ -39,14 +38,13 @@ def template(chart: str, values: Mapping[str, Any] | None = None, *options: str)
     served = ("--api-versions", "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy")
     place = ("-n", "lockflight-system", *served)
     command = ("template", "x", str(ROOT / "charts" / chart), *place, *options)
-    objects: list[dict[str, Any]] = pickle.loads(_rendered(json.dumps(dict(values or {})), *command))  # noqa: S301
-    return objects
+    return parsed(_rendered(json.dumps(dict(values or {})), *command))
 
 
 @cache
-def _rendered(values: str, *args: str) -> bytes:
-    """What helm prints, as objects. Many tests look at the same ones, and reading the YAML again takes 0.3 s."""
-    return pickle.dumps(parsed(run(*args, values=json.loads(values))))
+def _rendered(values: str, *args: str) -> str:
+    """What helm prints. Many tests look at the same objects."""
+    return run(*args, values=json.loads(values))
 
 
 def find(objects: list[dict[str, Any]], kind: str, name: str, namespace: str | None = None) -> dict[str, Any]:

@@ -3,6 +3,7 @@
 import ast
 import re
 from fnmatch import fnmatch
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,7 @@ def rows(page: Path) -> list[list[str]]:
     return [row for index, row in enumerate(cells) if index not in heads and index - 1 not in heads]
 
 
+@cache
 def defined() -> set[str]:
     """Every test there is."""
     text = "\n".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests").rglob("test_*.py"))

@@ -11,7 +11,6 @@ from tests.unit.web.test_browser import RULES, Open, background, chromium, opene
 
 __all__ = ["background", "chromium", "opened", "said"]
 
-pytestmark = pytest.mark.slow
 
 DESKTOP = {"width": 1366, "height": 768}
 CHECKOUT = "/pipelines/payments/checkout"
