@@ -94,7 +94,10 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
         return None
     name, until = change.metadata.name, back_out_until(change, rollbacks)
     # In the first seconds of a deployment, the change has its use, but not yet the phase Implement.
-    is_deploying = any(p.metadata.uid in deployed for p in TargetPromotions.of(s.other_promotions).open)
+    is_deploying = any(
+        p.metadata.uid in deployed and p.status.phase is not None and p.status.phase.executing
+        for p in TargetPromotions.of(s.other_promotions).open
+    )
     if change.status.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW) and not is_deploying:
         return BackOut(
             covered=False,
