@@ -1,5 +1,7 @@
 """A failure that the approvers never saw must not go away without them."""
 
+import pytest
+
 from lockflight.api.auditrecord import AuditAction
 from tests.workflow.hubs import backed_up_hub
 from tests.workflow.test_metrics import MeasuredWorld
@@ -96,11 +98,14 @@ async def test_a_failure_that_is_replaced_before_the_operator_looks_voids_the_ap
     assert await fake.gate(promotion, "ChangeControl") == "ApprovalsMissing"
 
 
-async def test_a_failure_does_not_overtake_a_rejection(fake):
+@pytest.mark.parametrize("is_edited", [False, True])
+async def test_neither_a_failure_nor_an_edit_overtakes_a_rejection(fake, is_edited):
     await fake.environment("production", PRODUCTION)
     await fake.change("chg", await fake.release("1.0.0"))
     await fake.settle()
     await fake.approve("chg", decision="Rejected")
+    if is_edited:
+        await fake.edit("ChangeRequest", "chg", title="Once more")
     await fake.attest("payments-1.0.0", "scan", "Failed")
     await fake.settle()
     assert (await fake.status("ChangeRequest", "chg"))["phase"] == "Rejected"

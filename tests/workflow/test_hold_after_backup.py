@@ -67,3 +67,23 @@ async def test_what_was_deployed_after_the_backup_is_shown_as_unknown_until_the_
     await new.promote(await new.approved_release("1.2.0", "Manual"), "production")
     await new.resume()
     assert await shown() == "1.2.0"
+
+
+async def test_after_a_restore_a_new_change_returns_to_what_the_backup_had_verified():
+    old = await backed_up_hub()
+    await old.promote("payments-1.1.0", "production")
+    await old.settle()
+    new = await old.lose()
+    await new.restore()
+    await new.resume()
+
+    await new.change("back", "payments-1.0.0", "Manual", rollbackPlan={"strategy": "Manual", "steps": ["call us"]})
+    await new.settle()
+    await new.approve("back")
+    promotion = await new.promote("payments-1.0.0", "production", name="back", action="Rollback")
+    await new.resume()
+
+    status = await new.status("Promotion", promotion)
+    assert status["phase"] == "Succeeded", [
+        gate for gate in status["gates"] if gate["outcome"] in ("Waiting", "Denied")
+    ]

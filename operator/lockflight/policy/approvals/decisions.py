@@ -111,13 +111,22 @@ def change_approvals(
             relays=(frozenset.intersection(*relays) if relays else frozenset()) | _connectors(change),
         ),
         void={**void, **restored, **_without_ticket(change, ticket, controls)},
-        rejected_elsewhere=f"ticket {ticket.number or ticket.id}" if ticket is not None and is_rejected else "",
+        rejected_elsewhere=f"ticket {ticket.number or ticket.id}"
+        if ticket is not None and is_rejected
+        else _rejected_before_edit(change),
         first_seen={o.index: o.at for o in observations},
         valid_for=min(map(parse_duration, valid_for)),
         closes=schedule.end if schedule else None,
         plan_before_upgrade=digest_before_upgrade(change.status.plans),
         conditions=enforced_conditions(change),
     )
+
+
+def _rejected_before_edit(change: ChangeRequest) -> str:
+    """Who has rejected an earlier generation. An edit is possible while the change is in use, or no operator runs."""
+    rejections = (entry for entry in change.status.approvals if entry.decision == "Rejected")
+    earlier = (entry for entry in rejections if entry.generation not in (None, change.metadata.generation))
+    return next((entry.on_behalf_of or entry.by or "an unknown user" for entry in earlier), "")
 
 
 def _ticket_for(
