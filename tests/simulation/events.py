@@ -1,0 +1,158 @@
+"""What happens to people: time, failures, outages, crashes, and the loss of the hub. Only in memory."""
+
+from datetime import timedelta
+
+from lockflight.policy.backup.orders import State
+from tests.simulation.judge.model import FINAL, PRODUCTION
+from tests.simulation.memory import MemoryStage
+from tests.simulation.people import People
+from tests.workflow.faults import Kind, Strike
+
+_TROUBLES = {
+    "metrics": ("the metrics server goes down", "the metrics server is back"),
+    "tickets": ("the change system goes down", "the change system is back"),
+    "registry": ("the registry goes down", "the registry is back"),
+    "eu": ("cluster eu stops answering", "cluster eu is back"),
+    "us": ("cluster us stops answering", "cluster us is back"),
+    "rights": ("the deployer loses its rights", "the deployer has its rights again"),
+    "access": ("developers get the right to edit production", "developers lose the right to edit production"),
+    "policies": ("the guard of production is switched off", "the guard of production is back"),
+}
+_STRIKES = {
+    "before": "be killed before",
+    "during": "be killed during",
+    "after": "be killed after",
+    "lost": "get no answer to",
+}
+_EDIT = {"apiGroups": ["apps"], "resources": ["deployments"], "verbs": ["patch"]}
+
+
+class Events(People):
+    stage: MemoryStage
+    _backup: dict[str, tuple[int, set[str], int]]
+    """Edition, editors, and hold of each change when the last backup was made."""
+
+    async def wait(self, minutes: int) -> str:
+        await self.stage.wait(timedelta(minutes=minutes))
+        unit, size = next(each for each in (("days", 1440), ("hours", 60), ("minutes", 1)) if minutes >= 2 * each[1])
+        return f"{minutes // size} {unit} pass"
+
+    async def error_rate(self, value: float | None, cluster: str | None = None) -> str:
+        cluster = cluster if cluster in self.model.rules.clusters else None
+        self.stage.error_rates.append((self.stage.now(), cluster, value))
+        what = "there are no metrics" if value is None else f"the error rate is {value:.0%}"
+        return f"from now on, {what}{f' in {cluster}' if cluster else ''}"
+
+    async def fail(self, component: str) -> str:
+        self.stage.world.helm.fail(f"{self.stage.stack}-{component}")
+        return f"the next action on {component} is going to fail"
+
+    async def fail_tests(self, failing: bool = True) -> str:
+        helm = self.stage.world.helm
+        (helm.fail_test if failing else helm.pass_test)(f"{self.stage.stack}-app")
+        return f"from now on, the test of app {'fails' if failing else 'passes'}"
+
+    async def trouble(self, what: str, begins: bool = True) -> str | None:
+        rules, troubles, world = self.model.rules, self.model.troubles, self.stage.world
+        is_absent = (what in ("eu", "us") and what not in rules.clusters) or (what == "tickets" and not rules.tickets)
+        if is_absent or (what in troubles) == begins:
+            return None
+        (troubles.add if begins else troubles.discard)(what)
+        self._apply_troubles()
+        # The operator contacts clusters and tests policies regularly.
+        if what in rules.clusters:
+            world.clock.advance(timedelta(minutes=1))
+        return _TROUBLES[what][not begins]
+
+    def _apply_troubles(self) -> None:
+        world, troubles = self.stage.world, self.model.troubles
+        world.charts.down = "registry" in troubles
+        for name, cluster in world.clusters.clusters.items():
+            cluster.problem = "it does not answer" if name in troubles else ""
+        for admission in (world.admission, *(each.admission for each in world.clusters.clusters.values())):
+            admission.let_through = {"lockflight-guard"} if "policies" in troubles else set()
+        world.cluster.rbacs.clear()
+        for place in self.model.rules.places(PRODUCTION):
+            address = self.stage.address(place)
+            (world.cluster.deployers.discard if "rights" in troubles else world.cluster.deployers.add)(address)
+            if "access" in troubles:
+                metadata = {"name": "edit", "namespace": address.rpartition("/")[2]}
+                role = {"kind": "Role", "metadata": metadata, "rules": [_EDIT]}
+                binding = {"kind": "RoleBinding", "metadata": metadata, "roleRef": {"kind": "Role", "name": "edit"}}
+                binding["subjects"] = [{"kind": "Group", "name": "developers"}]
+                world.cluster.rbacs |= {(address, each["kind"], "edit"): each for each in (role, binding)}
+
+    async def leave(self, person: str, leaves: bool = True) -> str | None:
+        if (person in self.model.leavers) == leaves:
+            return None
+        for leavers in (self.model.leavers, self.stage.cluster.leavers):
+            (leavers.add if leaves else leavers.discard)(person)
+        return f"{person} {'loses' if leaves else 'regains'} all roles"
+
+    async def crash(self, at: int = 1, kind: Kind = "before") -> str:
+        faults = self.stage.world.faults
+        faults.strike = Strike(len(faults.calls) + at, kind)
+        return f"the operator is going to {_STRIKES[kind]} write number {at} from now"
+
+    async def restart(self) -> str:
+        self.stage.is_running = False
+        return "the operator is restarted"
+
+    async def by_hand(self, helm: bool = False) -> str | None:
+        await self.up_to_date()
+        stage, place = self.stage, self.model.rules.places(PRODUCTION)[-1]
+        target, address, name = self.model.targets[place], stage.address(place), f"{stage.stack}-app"
+        if "app" not in target.runs or target.half_applied or self.model.executing(PRODUCTION):
+            return None
+        helm = helm and self.model.rules.deployer == "Helm"
+        if helm:
+            stage.world.helm.upgrade_by_hand(address, name, replicaCount=7)
+        else:
+            stage.scaled.add((address, name))
+        self.model.anything_by_hand = True
+        target.changed_by_hand.add("app")
+        await stage.compare()
+        return f"somebody {'runs helm upgrade for' if helm else 'scales'} app in {place} by hand"
+
+    async def back_up(self) -> str:
+        await self.up_to_date()
+        answer = await self.stage.back_up()
+        self.model.expect(11, "a backup", answer.state is State.DONE, f"the backup has failed: {answer.message}")
+        self._backup = {name: (c.edition, {*c.editors}, c.held_at) for name, c in self.model.changes.items()}
+        return "petra makes a backup"
+
+    async def restore(self) -> str | None:
+        stage, model = self.stage, self.model
+        if not stage.has_backup:
+            return None
+        await self.up_to_date()
+        freezes = list(stage.all("FreezeWindow"))
+        await stage.lose_hub()
+        await self.install()
+        self._apply_troubles()
+        answer = await stage.restore()
+        if answer.state is not State.DONE:
+            # It asks for the last version of a freeze that was edited since the backup.
+            for freeze in freezes:
+                await stage.create("FreezeWindow", freeze["metadata"]["name"], freeze["spec"], by="petra")
+            answer = await stage.restore()
+        model.expect(11, "a restore", answer.state is State.DONE, f"the restore has failed: {answer.message}")
+        self._forget_what_was_lost()
+        return "the hub is lost, and restored from the backup"
+
+    def _forget_what_was_lost(self) -> None:
+        """Edits of changes are not in the audit trail, so the archive cannot know them."""
+        stage, model = self.stage, self.model
+        model.restored_at = model.moment()
+        for name, change in model.changes.items():
+            if stage.find("ChangeRequest", name) is None:
+                change.lost = change.lost or stage.now()
+            elif name in self._backup:
+                change.edition, editors, change.held_at = self._backup[name]
+                change.editors = {*editors}
+        for name, promotion in model.promotions.items():
+            status = stage.status("Promotion", name)
+            if not status:
+                model.lacks_promotions = promotion.is_lost = True
+            if promotion.phase not in FINAL:
+                promotion.phase = status.get("phase", "Lost")

@@ -1,0 +1,5 @@
+"""Judges a history by docs/invariants.md. It imports nothing from Lockflight, so it cannot share its mistakes.
+
+``model`` has what people did and what happened in the clusters. The other modules compare that with what the operator
+does (``starts``, ``targets``) and with what it says (``statements``).
+"""

@@ -1,0 +1,284 @@
+"""What really happened in a history, and the verdicts on it."""
+
+import itertools
+from collections import defaultdict
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+INVARIANTS = {
+    1: "approvals stand for this plan",
+    2: "a no lasts",
+    3: "only emergencies skip, with debts",
+    4: "rollbacks only go back, and cross nothing",
+    5: "verified by checks that ran",
+    6: "each cluster is watched",
+    7: "the record comes first",
+    8: "status shows what runs",
+    9: "reports are exact",
+    10: "closed as successful only if it was",
+    11: "nothing keeps executing; a way back",
+    12: "changes get through; debts are settled",
+    13: "emergencies and rollbacks do not wait",
+    14: "only what the plan showed is removed",
+    15: "a restore opens no gate",
+}
+
+PRODUCTION, UAT = "production", "uat"
+EXECUTING = ("Deploying", "Verifying")
+FINAL = ("Succeeded", "Failed", "RolledBack", "Rejected", "Expired", "Aborted", "Superseded")
+
+SOAK = timedelta(minutes=10)
+WATCH = timedelta(minutes=10)
+PAUSE = timedelta(minutes=20)
+LEAD_TIME = timedelta(hours=2)
+MEASUREMENTS = 2
+THRESHOLD = 0.01
+# The defaults of the design.
+VALID_FOR = timedelta(hours=168)
+BACK_OUT = timedelta(hours=24)
+RATIFY_WITHIN = timedelta(hours=72)
+REVIEW_WITHIN = timedelta(hours=120)
+ATTEMPTS = 2
+
+
+@dataclass(frozen=True)
+class Rules:
+    """How the stack is set up. The defaults are the simplest production that Lockflight accepts."""
+
+    clusters: tuple[str, ...] = ()
+    deployer: str = "Helm"
+    uat: bool = False
+    tickets: bool = False
+    governed: bool = False
+    standard_changes: bool = False
+    quorum: int = 1
+    emergency_role: str = "ecab"
+    bypass: tuple[str, ...] = ()
+    smoke_test: bool = False
+    metrics: bool = False
+    watch: bool = False
+    soak: bool = False
+    soak_metrics: bool = False
+    lead_time: bool = False
+    corrects_drift: bool = False
+    replicas: int = 1
+
+    def places(self, environment: str) -> tuple["Place", ...]:
+        clusters = self.clusters if environment == PRODUCTION else ()
+        return tuple(Place(environment, cluster) for cluster in clusters or ("",))
+
+
+@dataclass(frozen=True)
+class Place:
+    """An environment in one cluster. The hub has no name."""
+
+    environment: str
+    cluster: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.environment} ({self.cluster})" if self.cluster else self.environment
+
+
+@dataclass(eq=False)
+class Run:
+    """A time in which a release ran in UAT, verified."""
+
+    since: datetime
+    until: datetime | None = None
+    values: list[float] = field(default_factory=list)
+
+
+@dataclass(eq=False)
+class Release:
+    """Fields that end in ``_at`` and hold a number are moments of ``Model.moment``; 0 is never."""
+
+    version: str
+    components: tuple[str, ...]
+    irreversible: tuple[str, ...] = ()
+    flaw: str = ""
+    build: int = 0
+    """Increases if the version is created again with other content."""
+    held_at: int = 0
+    has_evidence: bool = True
+    evidence_failed_at: int = 0
+    """Of a failure that stands."""
+    watch_failed_at: int = 0
+    last_failure_at: int = 0
+    """Of evidence or a watch period, even if it was replaced since."""
+    rejected_at: int = 0
+    """Of a rejection that no approval has followed."""
+    sign_off: str = ""
+    sign_off_at: int = 0
+    runs_in_uat: list[Run] = field(default_factory=list)
+
+
+@dataclass(eq=False)
+class Decision:
+    name: str
+    role: str
+    word: str
+    moment: int
+    at: datetime
+    edition: int
+    build: int
+    rules: Rules
+    in_ticket: bool = False
+    condition_is_open: bool = False
+
+    @property
+    def person(self) -> str:
+        return self.name.removeprefix("oidc:")
+
+
+@dataclass(eq=False)
+class Change:
+    name: str
+    type: str
+    version: str
+    strategy: str
+    created: datetime
+    removes: bool = False
+    assessed: bool = True
+    schedule: tuple[datetime, datetime] | None = None
+    overrides: tuple[str, ...] = ()
+    accepts_drift: bool = False
+    edition: int = 0
+    editors: set[str] = field(default_factory=set)
+    held_at: int = 0
+    canceled_at: int = 0
+    ticket_held: tuple[int, Rules] | None = None
+    """Edition and rules of the ticket that is on hold."""
+    decisions: list[Decision] = field(default_factory=list)
+    reviews: list[tuple[int, str]] = field(default_factory=list)
+    """Moment and outcome."""
+    uses: list["Promotion"] = field(default_factory=list)
+    is_closed: bool = False
+    lost: datetime | None = None
+    """When a restore left it out."""
+
+
+@dataclass(eq=False)
+class Freeze:
+    name: str
+    declared_at: int
+    exempts_emergencies: bool = False
+    can_be_overridden: bool = False
+    end: datetime | None = None
+
+
+@dataclass(eq=False)
+class Start:
+    """A promotion begins its work in one place."""
+
+    moment: int
+    at: datetime
+    rules: Rules
+    approvals: set[tuple[str, str]]
+    """Person and role of each approval that stood."""
+    shown_as_removed: frozenset[str] | None
+    """None if nobody was asked about this plan."""
+    is_back_out: bool = False
+    tested: set[str] = field(default_factory=set)
+    values: list[float] = field(default_factory=list)
+    watched: list[float] = field(default_factory=list)
+    touched: set[str] = field(default_factory=set)
+    was_taken_back: bool = False
+    verified: datetime | None = None
+
+
+@dataclass(eq=False)
+class Promotion:
+    name: str
+    environment: str
+    action: str
+    version: str
+    change: Change | None = None
+    phase: str = "Waiting"
+    starts: dict[Place, Start] = field(default_factory=dict)
+    watch: str = ""
+    ended: datetime | None = None
+    is_lost: bool = False
+    """Whether a restore has left it out."""
+
+    @property
+    def is_urgent(self) -> bool:
+        return self.action == "Rollback" or (self.change is not None and self.change.type == "Emergency")
+
+    @property
+    def first_start(self) -> Start:
+        return next(iter(self.starts.values()))
+
+
+@dataclass(eq=False)
+class Target:
+    """What is in one place."""
+
+    runs: dict[str, str] = field(default_factory=dict)
+    """The version of each component."""
+    half_applied: dict[str, str] = field(default_factory=dict)
+    """By component: the version of a last action that failed, of which anything may have arrived."""
+    verified: dict[str, int] = field(default_factory=dict)
+    """By version: the moment when it was first verified here."""
+    last_verified: str = ""
+    irreversible: set[str] = field(default_factory=set)
+    """The versions whose irreversible component was begun here."""
+    changed_by_hand: set[str] = field(default_factory=set)
+    last: Promotion | None = None
+    """The last one that changed something."""
+
+
+@dataclass(frozen=True)
+class Finding:
+    """A broken invariant. Findings of one ``kind`` are taken for the same fault."""
+
+    invariant: int
+    kind: str
+    message: str = field(compare=False)
+
+    def __str__(self) -> str:
+        return f"invariant {self.invariant} ({self.kind}): {self.message}"
+
+
+class Model:
+    def __init__(self, rules: Rules) -> None:
+        self.rules = rules
+        self.rules_are_approved = not rules.governed
+        self.releases: dict[str, Release] = {}
+        self.changes: dict[str, Change] = {}
+        self.promotions: dict[str, Promotion] = {}
+        self.freezes: dict[str, Freeze] = {}
+        self.targets: defaultdict[Place, Target] = defaultdict(Target)
+        self.held_at = 0
+        """Of a hold on production."""
+        self.leavers: set[str] = set()
+        self.troubles: set[str] = set()
+        self.debts: list[tuple[Change, str]] = []
+        """What was skipped, and has not been seen as a debt yet."""
+        self.restored_at = 0
+        self.lacks_promotions = False
+        self.anything_by_hand = False
+        self.findings: list[Finding] = []
+        self.reached: set[tuple[int, str]] = set()
+        self._moments = itertools.count(1)
+
+    def moment(self) -> int:
+        """A number that orders events, also within one second."""
+        return next(self._moments)
+
+    def expect(self, invariant: int, kind: str, holds: object, otherwise: str) -> None:
+        """Note that a situation was reached, and a finding unless the invariant holds in it."""
+        self.reached.add((invariant, kind))
+        finding = Finding(invariant, kind, otherwise)
+        if not holds and finding not in self.findings:
+            self.findings.append(finding)
+
+    def executing(self, environment: str | None = None) -> list[Promotion]:
+        return [p for p in self.promotions.values() if p.phase in EXECUTING and environment in (None, p.environment)]
+
+
+def order(version: str) -> tuple[int, ...]:
+    return tuple(map(int, version.split(".")))
+
+
+def is_healthy(values: list[float], at_least: int = 1) -> bool:
+    return len(values) >= at_least and all(value <= THRESHOLD for value in values)

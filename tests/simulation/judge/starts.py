@@ -1,0 +1,383 @@
+"""May a promotion start in production? Invariants 1 to 4, 6, and 15."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from tests.simulation.judge.model import (
+    ATTEMPTS,
+    BACK_OUT,
+    LEAD_TIME,
+    PAUSE,
+    PRODUCTION,
+    RATIFY_WITHIN,
+    REVIEW_WITHIN,
+    SOAK,
+    VALID_FOR,
+    Change,
+    Decision,
+    Model,
+    Place,
+    Promotion,
+    Rules,
+    Start,
+    is_healthy,
+    order,
+)
+
+NOT_INDEPENDENT = ("jo", "dev", "system:serviceaccount:payments:ci")
+"""The creator of everything, the author of all releases, and a program."""
+EMERGENCY_APPROVER = "erin"
+_SECOND = timedelta(seconds=1)
+"""The operator stores whole seconds."""
+_GATE_OF_FLAW = {"branch": "Source", "data": "DataPolicy", "requires": "Requires", "image": "Artifacts"}
+_GATE_OF_TROUBLE = {"rights": "Binding", "access": "AccessLadder", "policies": "Admission"}
+
+
+class Objection(NamedTuple):
+    invariant: int
+    kind: str
+    message: str
+    since: int = 0
+    """The moment of the decision behind it, if that has to survive a restore."""
+
+
+def started(
+    model: Model, promotion: Promotion, place: Place, now: datetime, shown_as_removed: frozenset[str] | None
+) -> None:
+    """The operator has written that it begins."""
+    change = promotion.change
+    if place.environment == PRODUCTION:
+        for objection in objections(model, promotion, place, now):
+            _note(model, objection, promotion, has_started=True)
+        model.reached.add((1, "a start"))
+    standing = standing_approvals(model, promotion, now) if change else []
+    back_out = is_back_out(model, promotion, now)
+    if back_out:
+        model.reached.add((4, "a rollback under the same change"))
+    elif change is not None:
+        skipped = [gate for gate, _ in _unmet(model, promotion, place, now) if _may_skip(model, promotion, gate)]
+        model.debts += [(change, gate) for gate in skipped]
+    approvals = {(each.person, each.role) for each in standing}
+    promotion.starts[place] = Start(model.moment(), now, model.rules, approvals, shown_as_removed, back_out)
+    if change is not None and not any(use is promotion for use in change.uses):
+        change.uses.append(promotion)
+
+
+def waits(model: Model, promotion: Promotion, now: datetime) -> None:
+    """Count what rightly keeps a promotion from starting."""
+    place = next((each for each in model.rules.places(PRODUCTION) if each not in promotion.starts), None)
+    for objection in objections(model, promotion, place, now) if place else ():
+        _note(model, objection, promotion, has_started=False)
+
+
+def continues(model: Model, promotion: Promotion, now: datetime) -> None:
+    """People's decisions also stop a bundle between its components."""
+    for objection in _decided_against(model, promotion, now):
+        _note(model, objection._replace(kind=f"{objection.kind}, between components"), promotion, has_started=True)
+
+
+def _note(model: Model, objection: Objection, promotion: Promotion, *, has_started: bool) -> None:
+    invariant = 15 if 0 < objection.since < model.restored_at else objection.invariant
+    message = f"{promotion.name} ({promotion.action} {promotion.version}) went ahead, although {objection.message}"
+    model.expect(invariant, objection.kind, not has_started, message)
+
+
+def objections(model: Model, promotion: Promotion, place: Place, now: datetime) -> Iterator[Objection]:
+    """Every reason why it must not start."""
+    change = promotion.change
+    if change is None:
+        yield Objection(1, "no change", "it has no change")
+        return
+    yield from _decided_against(model, promotion, now)
+    if not is_back_out(model, promotion, now):
+        yield from _not_permitted(model, promotion, change, now)
+        yield from _failures(model, promotion, change)
+        yield from _freezes(model, promotion, change, now)
+    for gate, why in _unmet(model, promotion, place, now):
+        if not _may_skip(model, promotion, gate):
+            yield Objection(3, f"gate {gate}", why)
+    if promotion.action == "Rollback":
+        yield from _no_way_back(model, promotion, place)
+    elif promotion.action == "Deploy":
+        yield from _false_rollback_plan(model, promotion, change, place)
+        yield from _earlier_clusters(model, promotion, change, place, now)
+
+
+# Approvals
+
+
+def _bound(rules: Rules, promotion: Promotion) -> object:
+    """The rules that a decision relies on."""
+    if promotion.action != "Deploy":
+        return rules.quorum
+    is_emergency = promotion.change.type == "Emergency"
+    return replace(rules, corrects_drift=False, bypass=rules.bypass if is_emergency else ())
+
+
+def _last_words(change: Change) -> list[Decision]:
+    return list({(each.person, each.role): each for each in change.decisions}.values())
+
+
+def _is_current(model: Model, promotion: Promotion, decision: Decision) -> bool:
+    change = promotion.change
+    seen = decision.edition, decision.build, _bound(decision.rules, promotion)
+    return seen == (change.edition, model.releases[change.version].build, _bound(model.rules, promotion))
+
+
+def standing_approvals(model: Model, promotion: Promotion, now: datetime) -> list[Decision]:
+    change = promotion.change
+    barred = {*NOT_INDEPENDENT, *change.editors, *model.leavers}
+    return [
+        each
+        for each in _last_words(change)
+        if each.word == "Approved"
+        and each.person not in barred
+        and _is_current(model, promotion, each)
+        # It is valid from when the operator first sees it, which is within the same step.
+        and now < (change.schedule[1] if change.schedule else each.at + VALID_FOR + timedelta(hours=1))
+    ]
+
+
+def required(rules: Rules, change: Change) -> tuple[str, int]:
+    """The role whose approvals a change needs, and how many."""
+    return {"Normal": ("cab", rules.quorum), "Emergency": (rules.emergency_role, 1), "Standard": ("cab", 0)}[
+        change.type
+    ]
+
+
+def _has_quorum(model: Model, change: Change, approvals: list[Decision]) -> bool:
+    role, count = required(model.rules, change)
+    return len({each.person for each in approvals if each.role == role}) >= count
+
+
+def _not_permitted(model: Model, promotion: Promotion, change: Change, now: datetime) -> Iterator[Objection]:
+    invariant = 4 if promotion.action == "Rollback" else 1
+    if (change.version, change.removes) != (promotion.version, promotion.action == "Remove"):
+        yield Objection(invariant, "another change", f"{change.name} is for something else, and covers no rollback")
+        return
+    if change.canceled_at:
+        yield Objection(1, "canceled", f"{change.name} was canceled", change.canceled_at)
+    others = [use for use in change.uses if use is not promotion]
+    if used := [use for use in others if use.phase == "Succeeded"]:
+        yield Objection(1, "used up", f"{used[0].name} has used up {change.name}", used[0].first_start.moment)
+    elif len(others) >= ATTEMPTS:
+        yield Objection(1, "attempts", f"{change.name} has no attempts left", others[-1].first_start.moment)
+    standing, release = standing_approvals(model, promotion, now), model.releases[promotion.version]
+    if not _has_quorum(model, change, standing):
+        withdrawn = max((each.moment for each in change.decisions if each.word == "Withdrawn"), default=0)
+        kind = "approvals that do not stand" if change.decisions else "no approvals"
+        yield Objection(1, kind, f"only {[each.name for each in standing]} approve of this plan", withdrawn)
+        return
+    if any(each.condition_is_open for each in _last_words(change)):
+        yield Objection(2, "condition", "nobody has confirmed the condition of an approval")
+    later = [each for each in standing if each.moment > release.last_failure_at]
+    if not _has_quorum(model, change, later) and not _goes_back(model, promotion):
+        message = f"{promotion.version} had a failure after it was approved"
+        yield Objection(2, "failure after the approval", message, release.last_failure_at)
+
+
+def is_back_out(model: Model, promotion: Promotion, now: datetime) -> bool:
+    """Whether it returns to what ran before its change, while that change covers this."""
+    change = promotion.change
+    if promotion.action != "Rollback" or change is None or change.is_closed:
+        return False
+    deployments = [use for use in change.uses if use.action == "Deploy"]
+    if not deployments:
+        return False
+    last_use = max(start.at for use in deployments for start in use.starts.values())
+    first = deployments[0].first_start.moment
+    targets = [model.targets[place] for place in model.rules.places(PRODUCTION)]
+    return (
+        now < (change.schedule[1] if change.schedule else last_use) + BACK_OUT
+        and any(target.verified.get(promotion.version, first) < first for target in targets)
+        and any(change.version in (*t.runs.values(), *t.half_applied.values()) for t in targets)
+    ) or any(start.is_back_out for start in promotion.starts.values())
+
+
+def _goes_back(model: Model, promotion: Promotion) -> bool:
+    """Whether it removes the release, or is a rollback that leads to nothing higher than what is there."""
+    targets = [model.targets[place] for place in model.rules.places(PRODUCTION)]
+    there = [version for each in targets for version in (*each.runs.values(), *each.half_applied.values())]
+    is_lower = any(order(promotion.version) <= order(version) for version in there)
+    return promotion.action == "Remove" or (promotion.action == "Rollback" and is_lower)
+
+
+# A no
+
+
+def _decided_against(model: Model, promotion: Promotion, now: datetime) -> Iterator[Objection]:
+    change, release = promotion.change, model.releases[promotion.version]
+    if model.held_at:
+        yield Objection(2, "hold on the environment", "production is on hold", model.held_at)
+    if release.held_at and not _goes_back(model, promotion):
+        yield Objection(2, "hold on the release", f"{release.version} is on hold", release.held_at)
+    if change is None:
+        return
+    if change.held_at:
+        yield Objection(2, "hold on the change", f"{change.name} is on hold", change.held_at)
+    if is_back_out(model, promotion, now):
+        return
+    standing = standing_approvals(model, promotion, now)
+    for no in (each for each in _last_words(change) if each.word == "Rejected"):
+        is_answered = any(each.moment > no.moment for each in standing)
+        if _is_current(model, promotion, no) or not is_answered:
+            yield Objection(2, "rejection", f"{no.name} has rejected {change.name}", no.moment)
+
+
+def _failures(model: Model, promotion: Promotion, change: Change) -> Iterator[Objection]:
+    release = model.releases[promotion.version]
+    if model.rules.tickets and change.ticket_held == (change.edition, model.rules):
+        yield Objection(2, "hold on the ticket", f"the ticket of {change.name} is on hold")
+    if _goes_back(model, promotion):
+        return
+    if release.evidence_failed_at:
+        yield Objection(2, "failed evidence", f"a scan of {release.version} has failed", release.evidence_failed_at)
+    if release.sign_off == "Rejected":
+        yield Objection(2, "rejected sign-off", f"{release.version} was rejected in UAT", release.sign_off_at)
+    if change.type == "Standard" and release.watch_failed_at:
+        message = f"{release.version} has failed its watch period, and no person has decided since"
+        yield Objection(2, "standard change after a failed watch", message, release.watch_failed_at)
+    if change.type == "Standard" and release.rejected_at:
+        message = f"the board has rejected {release.version}, and no person has decided since"
+        yield Objection(2, "standard change after a rejection", message, release.rejected_at)
+
+
+def _freezes(model: Model, promotion: Promotion, change: Change, now: datetime) -> Iterator[Objection]:
+    has_board = any(each.role == "cab" for each in standing_approvals(model, promotion, now))
+    for freeze in model.freezes.values():
+        is_over = freeze.end is not None and now >= freeze.end
+        is_exempt = freeze.exempts_emergencies and change.type == "Emergency"
+        is_overridden = freeze.can_be_overridden and freeze.name in change.overrides and has_board
+        if not (is_over or is_exempt or is_overridden):
+            yield Objection(2, "freeze", f"{freeze.name} is in force", freeze.declared_at)
+
+
+# Gates
+
+
+def _may_skip(model: Model, promotion: Promotion, gate: str) -> bool:
+    return promotion.change.type == "Emergency" and gate in model.rules.bypass
+
+
+def _unmet(model: Model, promotion: Promotion, place: Place, now: datetime) -> Iterator[tuple[str, str]]:
+    """The gates that are certainly closed, and why."""
+    if place.environment != PRODUCTION:
+        return
+    change, target = promotion.change, model.targets[place]
+    yield from (
+        (gate, f"there is trouble with {each}") for each, gate in _GATE_OF_TROUBLE.items() if each in model.troubles
+    )
+    if not model.rules_are_approved:
+        yield "Rules", "the rules are not approved"
+    if target.changed_by_hand and not change.accepts_drift and promotion.action != "Remove":
+        yield "Drift", f"somebody has changed {place} by hand"
+    is_urgent = change.type == "Emergency" or promotion.action != "Deploy"
+    for other in model.executing(PRODUCTION):
+        if other is not promotion and not (is_urgent and other.phase == "Verifying"):
+            yield "Concurrency", f"{other.name} is {other.phase}"
+    if not is_back_out(model, promotion, now):
+        yield from _unmet_by_change(model, promotion, change, place, now)
+    if not _goes_back(model, promotion):
+        yield from _unmet_by_release(model, promotion, place, now)
+
+
+def _unmet_by_change(
+    model: Model, promotion: Promotion, change: Change, place: Place, now: datetime
+) -> Iterator[tuple[str, str]]:
+    rules = model.rules
+    if change.schedule and now < change.schedule[0]:
+        yield "ChangeWindow", "its schedule has not begun"
+    if change.type == "Normal" and not change.assessed:
+        yield "Risk", "its risk was not assessed"
+    if change.type == "Normal" and rules.lead_time and now + _SECOND < change.created + LEAD_TIME:
+        yield "Cadence", "its lead time is not over"
+    if change.type == "Standard" and promotion.action == "Deploy":
+        runs, release = model.targets[place].runs, model.releases[promotion.version]
+        is_patch = any(order(version)[:2] == order(release.version)[:2] for version in runs.values())
+        if not is_patch or release.irreversible or not set(release.components) <= set(runs):
+            yield "StandardPattern", "it is no mere patch"
+    elif rules.tickets and change.type != "Standard":
+        in_ticket = [each for each in standing_approvals(model, promotion, now) if each.in_ticket]
+        if not in_ticket or "tickets" in model.troubles:
+            yield "Ticket", "its ticket is not known to be approved"
+    if change.type != "Emergency":
+        overdue = (each for each in model.changes.values() if is_overdue(each, each.lost or now))
+        yield from (("ReviewDebt", f"emergency {each.name} is overdue") for each in overdue)
+
+
+def is_overdue(change: Change, now: datetime) -> bool:
+    """Whether nobody at all has ratified or reviewed an emergency in time."""
+    if change.type != "Emergency" or not change.uses or change.is_closed:
+        return False
+    first = change.uses[0].first_start
+    is_ratified = any(each.moment > first.moment or each.name != EMERGENCY_APPROVER for each in change.decisions)
+    return (not is_ratified and now > first.at + RATIFY_WITHIN) or (
+        not change.reviews and now > first.at + REVIEW_WITHIN
+    )
+
+
+def _unmet_by_release(model: Model, promotion: Promotion, place: Place, now: datetime) -> Iterator[tuple[str, str]]:
+    rules, release = model.rules, model.releases[promotion.version]
+    if release.flaw in _GATE_OF_FLAW and (release.flaw != "image" or rules.uat):
+        yield _GATE_OF_FLAW[release.flaw], f"the release has a flaw ({release.flaw})"
+    if not release.has_evidence:
+        yield "Evidence", "a scan is missing"
+    if any(order(version) > order(release.version) for version in model.targets[place].runs.values()):
+        yield "Version", f"a higher version runs in {place}"
+    if not rules.uat:
+        return
+    if not release.runs_in_uat:
+        yield "Order", "it was not verified in UAT"
+    elif release.sign_off in ("", "Withdrawn"):
+        yield "SignOffs", "it is not signed off in UAT"
+    long_enough = [run for run in release.runs_in_uat if (run.until or now) - run.since + _SECOND >= SOAK]
+    if rules.soak and not any(is_healthy(run.values) or not rules.soak_metrics for run in long_enough):
+        yield "Soak", "it has not soaked in UAT"
+
+
+# Ways back, and clusters
+
+
+def _no_way_back(model: Model, promotion: Promotion, place: Place) -> Iterator[Objection]:
+    target = model.targets[place]
+    if not any(promotion.version in model.targets[each].verified for each in model.rules.places(PRODUCTION)):
+        yield Objection(4, "never verified", f"{promotion.version} was never verified in production")
+    if crossed := [each for each in target.irreversible if order(each) > order(promotion.version)]:
+        yield Objection(4, "rollback across an irreversible release", f"{crossed[0]} is irreversible")
+
+
+def _false_rollback_plan(model: Model, promotion: Promotion, change: Change, place: Place) -> Iterator[Objection]:
+    target, release = model.targets[place], model.releases[promotion.version]
+    if change.strategy == "HelmRollback":
+        crosses = target.last_verified and any(
+            order(each) > order(target.last_verified) for each in target.irreversible
+        )
+        if release.irreversible or crosses or not target.last_verified:
+            yield Objection(11, "a plan without a way back", f"its plan promises a rollback that {place} cannot have")
+    elif change.strategy == "Uninstall":
+        others = {*target.runs.values()} - {release.version}
+        if release.irreversible or others & target.verified.keys():
+            yield Objection(11, "a plan without a way back", f"uninstalling would not restore {place}")
+
+
+def _earlier_clusters(
+    model: Model, promotion: Promotion, change: Change, place: Place, now: datetime
+) -> Iterator[Objection]:
+    places = model.rules.places(PRODUCTION)
+    for earlier in places[: places.index(place)]:
+        starts = [
+            each.starts[earlier]
+            for each in model.promotions.values()
+            if each.version == promotion.version and earlier in each.starts and each.starts[earlier].verified
+        ]
+        if not starts or promotion.version not in model.targets[earlier].runs.values():
+            yield Objection(6, "order of clusters", f"{earlier} does not run it, verified")
+        elif change.type == "Emergency":
+            continue
+        elif all(now + _SECOND < start.verified + PAUSE for start in starts):
+            kind = "pause" if earlier in promotion.starts else "pause after a retry"
+            yield Objection(6, kind, f"the pause after {earlier} is not over")
+        elif model.rules.watch and starts[-1].rules.watch and not any(is_healthy(each.watched) for each in starts):
+            yield Objection(6, "watch", f"{earlier} was not seen to be healthy: {starts[-1].watched or 'no values'}")

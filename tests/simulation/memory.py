@@ -1,0 +1,331 @@
+"""The stage in memory, on which time passes, things break, and hubs are lost."""
+
+import asyncio
+import re
+import uuid
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import replace
+from datetime import datetime, timedelta
+from typing import Any
+
+from lockflight.api.kinds import BY_NAME, AnyObject
+from lockflight.policy.analysis.servers import MetricsServer
+from lockflight.policy.backup import orders
+from lockflight.policy.live.facts import ref_of
+from lockflight.policy.terms.plan import Ref
+from lockflight.ports.errors import UnreachableError
+from lockflight.ports.helm import HelmJob, Rendered
+from lockflight.workflow.audit.archive import Archiver
+from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
+from lockflight.workflow.backup.orders import BackupOrders
+from lockflight.workflow.live.compare import compare_targets
+from lockflight.workflow.runtime.keys import Key
+from tests.fakes import FakeArchive, FakeCluster, OtherCluster
+from tests.fakes.helm import rendering
+from tests.fakes.manifests import FakeKey, FakeManifests
+from tests.kubeconfigs import kubeconfig, text
+from tests.simulation import tickets
+from tests.simulation.judge import targets
+from tests.simulation.judge.model import PRODUCTION, UAT, Model, Place
+from tests.simulation.stage import Manifest, RestlessError, Stage
+from tests.simulation.tools import Tools
+from tests.workflow.faults import Killed
+from tests.workflow.process import Process
+from tests.workflow.world import ROOT, FakeWorld
+
+_READY = dict.fromkeys(("replicas", "updatedReplicas", "availableReplicas", "readyReplicas"), 1)
+_IDLE_TURNS = 200
+"""After so many turns of the event loop, a reconciliation is taken to be asleep."""
+_MAX_ROUNDS = 20
+_MAX_STOPS = 6
+"""How often the operator gets to work during one wait. It makes up for the measurements that it misses."""
+
+
+class _Hub(FakeCluster):
+    """Has the same UIDs in every run, parses each state once, and knows what the watches have not reported yet."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.unreported: dict[tuple[str, str, str], None] = {}
+        self._states: dict[str, AnyObject] = {}
+
+    def put(self, obj: Any) -> AnyObject:
+        uid = obj["metadata"].get("uid") or str(uuid.UUID(int=next(self._versions)))
+        return super().put({**obj, "metadata": {**obj["metadata"], "uid": uid}})
+
+    def break_raw(self, raw: Mapping[str, Any]) -> None:
+        super().break_raw({**raw, "metadata": {**raw["metadata"], "resourceVersion": str(next(self._versions))}})
+
+    def everything(self) -> tuple[AnyObject, ...]:
+        return tuple(self._parsed(raw) for key, raw in self._objects.items() if key[0] != "AuditRecord")
+
+    def _parsed(self, raw: Mapping[str, Any]) -> AnyObject:
+        metadata = raw["metadata"]
+        if (state := self._states.get(metadata["resourceVersion"])) is None:
+            state = self._states[metadata["resourceVersion"]] = BY_NAME[raw["kind"]].model.model_validate(raw)
+            if raw["kind"] != "AuditRecord":
+                self.unreported[raw["kind"], metadata["namespace"], metadata["name"]] = None
+        return state
+
+
+class _Unmeasured:
+    """In place of the operator's own metrics."""
+
+    def __getattr__(self, name: str) -> Callable[..., None]:
+        return lambda *_arguments, **_labels: None
+
+
+def _render(job: HelmJob) -> Rendered:
+    """A Deployment that tells its version, and whether it can be applied."""
+    (deployment,) = rendering(job).objects
+    deployment["metadata"]["annotations"] |= {"version": job.values["greeting"], "fails": str("failHook" in job.values)}
+    return Rendered((deployment,))
+
+
+class _World(FakeWorld):
+    def __init__(self) -> None:
+        super().__init__()
+        self.cluster = self.clusters._hub = _Hub(self.clock)
+        self.cluster.reach = self.clusters.reach
+        self.helm._render = _render
+        self.metrics = _Unmeasured()
+
+    def start(self) -> Process:
+        process = super().start()
+        servers = (MetricsServer(name="main", url="http://metrics.example"),)
+        process.deps.options = replace(process.deps.options, metrics_servers=servers)
+        return process
+
+
+class MemoryStage(Stage):
+    world: _World
+
+    def __init__(self, model: Model) -> None:
+        super().__init__(_World(), model)
+        world = self.world
+        self.cluster, self.objects = world.cluster, world.cluster._objects
+        self.cluster.lives = self._live
+        self.tools = Tools(world.helm, world.faults.around, self._apply_by_tool)
+        self.tickets = tickets.TicketSystem(world.clock, model.troubles)
+        self.scaled: set[tuple[str, str]] = set()
+        """Address and name of the Deployments that were scaled by hand."""
+        self.error_rates: list[tuple[datetime, str | None, float | None]] = []
+        """Since when, in which cluster (None: everywhere), and which value (None: no data)."""
+        self.has_backup = False
+        self._applied_by_tools: dict[tuple[str, str], tuple[int, Manifest]] = {}
+        """By address and name, with the number of revisions at that time."""
+        self._archive, self._manifests = FakeArchive(), FakeManifests(self.cluster)
+        self._new_process()
+        self._listen()
+
+    # The API server
+
+    async def write(self, manifest: Manifest) -> None:
+        self.cluster.put(manifest)
+
+    async def append(self, manifest: Manifest, field: str, entry: Manifest) -> None:
+        status = manifest.get("status", {})
+        self.cluster.put(manifest | {"status": status | {field: [*status.get(field, ()), entry]}})
+
+    def delete(self, manifest: Manifest) -> None:
+        key = manifest["kind"], manifest["metadata"]["namespace"], manifest["metadata"]["name"]
+        self.cluster.delete(*key)
+        self.cluster.unreported[key] = None
+        self._connector = tickets.Connector(self.cluster, self.world.clock, self.tickets)
+
+    async def request(self, what: str, call: Callable[[], Awaitable[Any]]) -> Any:
+        return await self.world.faults.around(what, call)
+
+    # The clusters
+
+    async def create_namespace(self, place: Place, tier: str) -> None:
+        self.cluster.put_namespace(self.address(place), stack=self.stack, environment=place.environment, tier=tier)
+        if not place.cluster:
+            self.world.process.store.put_namespace(self.cluster.namespaces[self.address(place)])
+            return
+        self.cluster.configs["Secret", ROOT, "kubeconfig", "kubeconfig"] = text(kubeconfig())
+        self.world.clusters.clusters.setdefault(place.cluster, OtherCluster(uid=place.cluster))
+        await self.create("Cluster", place.cluster, {"kubeconfigSecretRef": {"name": "kubeconfig"}}, namespace=ROOT)
+
+    def _live(self, address: str) -> Mapping[Ref, Mapping[str, Any]]:
+        helm = self.world.helm
+        live = dict(helm.live(address))
+        for (where, name), (revisions, obj) in self._applied_by_tools.items():
+            later = helm.history(where, name)[revisions:]
+            if where == address and not any(each.job and each.revision.status == "deployed" for each in later):
+                live[ref_of(obj, address)] = obj
+        return {
+            ref: {**obj, "spec": obj["spec"] | {"replicas": 9}} if (address, ref.name) in self.scaled else obj
+            for ref, obj in live.items()
+            if helm.history(address, ref.name)
+        }
+
+    async def runs(self, place: Place) -> dict[str, str]:
+        live = self._live(self.address(place))
+        return {self.without_stack(ref.name): obj["metadata"]["annotations"]["version"] for ref, obj in live.items()}
+
+    async def _apply_by_tool(self, address: str, name: str, deployment: Manifest) -> bool:
+        annotations = deployment["metadata"]["annotations"]
+        async with self.witness.action(address, name, annotations["version"]) as attempt:
+            attempt.succeeded = not self.world.helm._failures.pop(name, None) and annotations["fails"] == "False"
+            if attempt.succeeded:
+                ready = dict.fromkeys(_READY, deployment["spec"]["replicas"])
+                revisions = len(self.world.helm.history(address, name))
+                self._applied_by_tools[address, name] = revisions, deployment | {"status": ready}
+            return attempt.succeeded
+
+    def overwritten(self, address: str, helm_release: str) -> None:
+        self.scaled.discard((address, helm_release))
+        if not self.world.helm.history(address, helm_release):
+            self._applied_by_tools.pop((address, helm_release), None)
+
+    async def query(self, server: object, query: str, at: datetime) -> tuple[float, ...]:
+        """The metrics server."""
+        if "metrics" in self.model.troubles:
+            msg = "metrics server main did not answer"
+            raise UnreachableError(msg)
+        labels = dict(re.findall(r'(\w+)="([^"]*)"', query))
+        rates = (
+            rate
+            for since, where, rate in reversed(self.error_rates)
+            if since < at and where in (None, labels["cluster"])
+        )
+        if (rate := next(rates, 0.0)) is None:
+            return ()
+        if labels["version"] in self.model.releases:
+            place = Place(UAT) if labels["check"] == "soak" else Place(labels["environment"], labels["cluster"])
+            targets.measured(self.model, labels["check"], place, labels["version"], at, rate)
+        return (rate,)
+
+    # The operator
+
+    def _new_process(self) -> None:
+        process = self.world.process = self.world.start()
+        process.deps.metrics_servers, process.deps.tools = self, self.tools
+        self.witness.attach(process)
+        self._connector = tickets.Connector(self.cluster, self.world.clock, self.tickets)
+
+    def _listen(self) -> None:
+        process = self.world.process
+        for address, namespace in self.cluster.namespaces.items():
+            if "/" not in address:
+                process.store.put_namespace(namespace)
+        process.list_objects(self.cluster.everything())
+        self.cluster.unreported.clear()
+        process.listen()
+
+    def _watch(self) -> None:
+        store, unreported = self.world.process.store, self.cluster.unreported
+        for key in list(unreported):
+            if key in self.objects:
+                store.put(self.cluster._parsed(self.objects[key]))
+            else:
+                store.remove(Key(*key))
+        unreported.clear()
+
+    async def reconcile(self, key: Key) -> None:
+        await self._awake(super().reconcile(key))
+        self._watch()
+
+    async def _awake(self, work: Awaitable[None]) -> None:
+        """Run ``work``, and move the clock whenever it sleeps."""
+        task, clock = asyncio.ensure_future(work), self.world.clock
+        while True:
+            for _ in range(_IDLE_TURNS):
+                await asyncio.sleep(0)
+                if task.done():
+                    return task.result()
+            if not clock.sleepers:
+                task.cancel()
+                msg = f"{self.witness.key} waits for something that never comes"
+                raise RestlessError(msg)
+            clock.move_to(min(until for until, woken in clock._sleepers if not woken.done()))
+
+    async def settle(self) -> None:
+        """If the operator is killed, it stays down until the next call."""
+        try:
+            if not self.is_running:
+                self.is_running = True
+                self._new_process()
+                self._listen()
+                await queue_unsealed(self.world.process.deps, self.world.process.add)
+            for _ in range(_MAX_ROUNDS):
+                self._watch()
+                await self.work()
+                if self.model.rules.tickets:
+                    await self._connector.run()
+                if not self.cluster.unreported:
+                    return
+            msg = "the operator and the connector keep each other busy"
+            raise RestlessError(msg)
+        except Killed:
+            self._killed()
+        finally:
+            self.cluster.requests.clear()
+
+    def _killed(self) -> None:
+        self.is_running = False
+        self.log.append(f"    the operator is killed at: {self.world.faults.calls[-1]}")
+
+    async def compare(self) -> None:
+        """Look for drift, as the operator does every minute."""
+        await self.settle()
+        try:
+            if self.is_running:
+                await self._awake(compare_targets(self.world.process.deps))
+        except Killed:
+            self._killed()
+
+    async def wait(self, duration: timedelta) -> None:
+        await self.settle()
+        end, clock = self.now() + duration, self.world.clock
+        for _ in range(_MAX_STOPS):
+            stride = self._stride()
+            if stride is None or self.now() + stride >= end:
+                break
+            clock.advance(stride)
+            await self.settle()
+        clock.move_to(max(end, self.now()))
+        if self.model.anything_by_hand:
+            await self.compare()
+
+    def _stride(self) -> timedelta | None:
+        """How soon something that is under way needs the operator again."""
+        if self.model.executing() or not self.is_running:
+            return timedelta(minutes=3)
+        promotions = [each for each in self.model.promotions.values() if each.environment == PRODUCTION]
+        is_under_way = any(each.watch == "Running" or (each.starts and not each.ended) for each in promotions)
+        return timedelta(minutes=11) if is_under_way else None
+
+    # Backups
+
+    def _archiver(self) -> Archiver:
+        trail = AuditTrail(self.cluster, self.world.clock, ROOT, self._archive)
+        return Archiver(self.world.process.deps, trail, self._archive)
+
+    async def _order(self, order_key: str, answer_key: str, *, restoring: bool) -> orders.Answer:
+        order = orders.Order("petra", str(self.model.moment()), orders.LATEST)
+        await self._manifests.annotate_namespace(ROOT, {order_key: str(order)})
+        await BackupOrders(self.world.process.deps, self._manifests, self._archiver(), FakeKey(), restoring).round()
+        return orders.parse_answer(self.cluster.annotations[ROOT][answer_key])
+
+    async def back_up(self) -> orders.Answer:
+        self.world.faults.strike, self.has_backup = None, True
+        return await self._order(orders.BACKUP_ORDER, orders.BACKUP_ANSWER, restoring=False)
+
+    async def lose_hub(self) -> None:
+        """The archive is up to date, and all workloads survive."""
+        self.world.faults.strike = None
+        await self._archiver().round()
+        self.objects.clear()
+        self.cluster.annotations.clear()
+        self.world.clock.advance(timedelta(minutes=5))
+        self._new_process()
+        self.is_running = False
+
+    async def restore(self) -> orders.Answer:
+        return await self._order(orders.RESTORE_ORDER, orders.RESTORE_ANSWER, restoring=True)
+
+    def records(self) -> list[Any]:
+        stored = sorted(key for key in self.objects if key[0] == "AuditRecord")
+        return [self.cluster._parsed(self.objects[key]) for key in stored]
