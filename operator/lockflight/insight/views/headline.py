@@ -102,6 +102,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.NOT_SUBMITTED: "Change not submitted",
         reasons.PLAN_CHANGED: "Plan has changed",
         reasons.APPROVALS_MISSING: "Needs approval",
+        reasons.HELM_ENGINE_REQUIRED: "Needs the Helm engine",
         reasons.CONDITION_UNMET: "Condition not confirmed",
         reasons.STANDARD_CHANGE_MISSING: "Standard change not found",
         reasons.CATALOG_APPROVALS_MISSING: "Pattern needs approval",
