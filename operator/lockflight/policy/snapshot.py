@@ -263,6 +263,8 @@ class Snapshot:
     """Whether the helm program would apply the plan, instead of the Helm engine."""
     context: str | None = None
     """The current context of the plan under ``change``: see policy.approvals.context. Only the operator knows it."""
+    rejected_changes: tuple[str, ...] = ()
+    """For a standard change: the other changes for this release and environment that somebody has rejected."""
 
     @property
     def change(self) -> ChangeRequest | None:

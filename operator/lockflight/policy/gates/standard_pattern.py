@@ -28,6 +28,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"not exist in {inputs.snapshot.stack} or in the operator's namespace: create it, or create a normal "
             "change",
         )
+    if rejected := inputs.snapshot.rejected_changes:
+        return waiting(
+            reasons.PATTERN_EXCEEDED,
+            f"change {rejected[0]} for this release was rejected, so people have to decide: create a normal change",
+        )
     if not isinstance(inputs.snapshot.plan, Plan):
         return waiting(reasons.PLAN_MISSING, "it is not known yet what would be applied: see gate Binding")
     risk = target_risk(inputs)

@@ -100,6 +100,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         freezes=objects.freezes,
         standard_change=standard,
         standard_uses=untracked_uses_of(context, standard) if standard else (),
+        rejected_changes=_rejected_changes(context, promotion, objects.changes[0]) if standard else (),
         # A bulk change is approved in its own namespace, so only delegations from there count.
         delegations=tuple(
             d
@@ -303,6 +304,20 @@ def _upstream_environments(
             upstream[name] = apply_baseline(context, by_name[name], objects.baselines, objects.environments)
             pending += upstream[name].promotes_from if all_upstream else ()
     return upstream
+
+
+def _rejected_changes(context: ReadContext, promotion: Promotion, own: ChangeRequest) -> tuple[str, ...]:
+    """The names of the other changes for its release and environment that have a rejection."""
+    stack, spec = promotion.metadata.namespace, promotion.spec
+    changes = context.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, spec.release_ref.name)
+    return tuple(
+        change.metadata.name
+        for change in changes
+        if change.metadata.uid != own.metadata.uid
+        and not change.spec.removes
+        and spec.environment_ref.name in change.spec.environments
+        and any(entry.decision == "Rejected" for entry in change.status.approvals)
+    )
 
 
 def _changes_of_promotions(context: ReadContext, promotions: Iterable[Promotion]) -> tuple[ChangeRequest, ...]:
