@@ -74,6 +74,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.QUEUED_BEHIND_PROMOTION: "Queued",
         reasons.DEPLOYMENT_QUEUED: "Queued",
         reasons.PAUSE_BETWEEN_CLUSTERS: "Pause between clusters",
+        reasons.MEASURING: "Last measurements",
         reasons.SELF_TEST_PENDING: "Operator is starting",
         reasons.TICKET_MISSING: "Waits for its ticket",
         reasons.TICKET_NOT_DUE: "Ticket is planned later",
@@ -177,6 +178,8 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.ENVIRONMENT_INVALID: "Environment is invalid",
         reasons.QUERY_INVALID: "Query is invalid",
         reasons.UNHEALTHY_UPSTREAM: "Unhealthy upstream",
+        reasons.UNHEALTHY: "Unhealthy in a cluster",
+        reasons.METRICS_UNAVAILABLE: "Cluster was not watched",
         reasons.RULES_REJECTED: "Rules rejected",
         reasons.RETIRED: "Environment is retired",
         reasons.UPSTREAM_MISSING: "Upstream not found",
@@ -420,6 +423,8 @@ def _ended(promotion: Promotion) -> Headline:
             return Headline("Removed" if promotion.spec.action is Action.REMOVE else "Passed", Tone.GOOD)
         case Phase.ROLLED_BACK:
             return Headline("Test failed, rolled back" if tested else "Failed, rolled back", Tone.BAD)
+        case Phase.FAILED if _reason(promotion) == reasons.UNHEALTHY:
+            return BY_REASON[reasons.UNHEALTHY]
         case Phase.FAILED:
             return Headline("Test failed" if tested else "Failed", Tone.BAD)
         case Phase.REJECTED | Phase.EXPIRED:

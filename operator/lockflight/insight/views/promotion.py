@@ -99,6 +99,8 @@ _BY_REASON = {
     reasons.NOT_RUNNING_UPSTREAM: "promote it upstream again, and keep it running there",
     reasons.FREEZE_INVALID: "its owner corrects it, or lifts it: {lift}",
     reasons.OVERTAKEN: _AGAIN,
+    reasons.UNHEALTHY: f"find the cause, then {_ANOTHER_VERSION}",
+    reasons.METRICS_UNAVAILABLE: f"repair the metrics, then: {_AGAIN}",
     reasons.CLUSTER_NOT_LISTED: _AGAIN,
     reasons.BACK_OUT_NOT_COVERED: f"raise a change for the rollback: {_RAISE}",
     reasons.CHANGE_MISSING: "create it under that name, or abort this promotion: lockflight -n {stack} abort {name}",
