@@ -93,6 +93,7 @@ spec:
                 - Resumed
                 - TicketUpdated
                 - Measured
+                - EvidenceFailed
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -275,7 +275,8 @@ spec:
                         - role
                         x-kubernetes-list-type: map
                       bypass:
-                        description: 'Gates that it may bypass. Everything bypassed is due afterwards. Default: none.'
+                        description: 'Gates that it may bypass. With Metrics or Soak, it continues if a verification by
+                          metrics has no value. Everything bypassed is due afterwards. Default: none.'
                         items:
                           description: Gates that an emergency may bypass. Those that protect the content, permissions
                             and target are not included.
@@ -288,8 +289,9 @@ spec:
                           - Evidence
                           - Order
                           - Ticket
+                          - Metrics
                           type: string
-                        maxItems: 8
+                        maxItems: 9
                         type: array
                         x-kubernetes-list-type: set
                       orderDownTo:
@@ -1787,6 +1789,14 @@ spec:
                       description: Optional comment.
                       maxLength: 1024
                       type: string
+                    confirms:
+                      description: 'With Approved, on a change: the indexes of earlier approvals in this role whose condition
+                        is met.'
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     decision:
                       description: Approved, Rejected, or Withdrawn, which retracts the person's own entry.
                       enum:
@@ -2081,6 +2091,11 @@ spec:
                 - application
                 - namespace
                 x-kubernetes-list-type: map
+              firstMetricsServers:
+                description: Digest of the first metricsServers. With others, the baseline has to be approved again.
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               governance:
                 description: Who must approve it. For a baseline, the governance in effect, which also approves its own
                   change and removal.
@@ -2230,6 +2245,13 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              metricsServers:
+                description: 'In a baseline: the values metricsServers of the operator''s chart, if any.'
+                items:
+                  maxLength: 512
+                  type: string
+                maxItems: 1024
+                type: array
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals that each still lacks.
                 items:
@@ -2363,6 +2385,11 @@ spec:
                       items:
                         description: The deployed revision of one Helm release.
                         properties:
+                          digest:
+                            description: Digest of that Release. Absent if it was deleted.
+                            maxLength: 71
+                            pattern: ^sha256:[0-9a-f]{64}$
+                            type: string
                           helmRelease:
                             description: Name of the Helm release.
                             maxLength: 253
@@ -2375,6 +2402,10 @@ spec:
                             description: UID of the Promotion that deployed it first.
                             maxLength: 64
                             type: string
+                          release:
+                            description: The Release that it belongs to. Absent if that was deleted.
+                            maxLength: 253
+                            type: string
                           releaseDigest:
                             description: First 40 characters of the release digest.
                             maxLength: 253
@@ -2386,8 +2417,13 @@ spec:
                           verified:
                             description: Whether that deployment was verified.
                             type: boolean
+                          verifiedAt:
+                            description: If so, when the Release was last verified here.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
                           version:
-                            description: Version of the Release that it belongs to.
+                            description: Version of that Release.
                             maxLength: 253
                             type: string
                         required:
@@ -2525,6 +2561,24 @@ spec:
                   - message
                   type: object
                 maxItems: 64
+                type: array
+              unknownTargets:
+                description: 'After a restore: applications of which it is not known what runs, until their next promotion.'
+                items:
+                  description: An application that was deployed after the backup from which the environment was restored.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    lastStarted:
+                      description: Version of the last start that the audit trail has.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - application
+                  type: object
+                maxItems: 256
                 type: array
               unreachableClusters:
                 description: Its clusters that cannot be used now, for people who may not read the Cluster objects.

@@ -350,6 +350,14 @@ spec:
                       description: Optional comment.
                       maxLength: 1024
                       type: string
+                    confirms:
+                      description: 'With Approved, on a change: the indexes of earlier approvals in this role whose condition
+                        is met.'
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     decision:
                       description: Approved, Rejected, or Withdrawn, which retracts the person's own entry.
                       enum:

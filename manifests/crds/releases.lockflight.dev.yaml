@@ -784,6 +784,63 @@ spec:
                 maxLength: 71
                 pattern: ^sha256:[0-9a-f]{64}$
                 type: string
+              earlierFailures:
+                description: Failed evidence that was on record for this digest when the release was created or restored.
+                items:
+                  description: Evidence that was reported as Failed. It belongs to the release digest, and outlives the
+                    Release.
+                  properties:
+                    by:
+                      description: User who reported the failure.
+                      maxLength: 253
+                      type: string
+                    details:
+                      description: URL or reason of the failure.
+                      maxLength: 1024
+                      type: string
+                    id:
+                      description: Distinguishes it from other failures of that digest.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    reason:
+                      description: Why it was replaced.
+                      maxLength: 1024
+                      type: string
+                    replacedBy:
+                      description: 'The result with which the same user replaced it. Absent: the failure stands.'
+                      enum:
+                      - Passed
+                      - Failed
+                      - NotApplicable
+                      - Withdrawn
+                      type: string
+                    type:
+                      description: What was checked.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                  required:
+                  - id
+                  - type
+                  type: object
+                maxItems: 96
+                type: array
+              earlierHold:
+                description: 'The hold of a deleted release with this name. It applies until spec.hold is first edited:
+                  lockflight unhold ends it.'
+                properties:
+                  reason:
+                    description: One or two sentences for people.
+                    maxLength: 1024
+                    pattern: \S
+                    type: string
+                required:
+                - reason
+                type: object
+                x-kubernetes-map-type: atomic
               environments:
                 description: Proof that this release passed an environment. Remains when Promotions are pruned.
                 items:

@@ -96,6 +96,7 @@ spec:
                 - Resumed
                 - TicketUpdated
                 - Measured
+                - EvidenceFailed
                 - TakenBack
                 - PutBack
                 - Unauthorised

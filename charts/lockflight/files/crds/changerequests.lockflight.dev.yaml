@@ -809,6 +809,14 @@ spec:
                       description: Optional comment.
                       maxLength: 1024
                       type: string
+                    confirms:
+                      description: 'With Approved, on a change: the indexes of earlier
+                        approvals in this role whose condition is met.'
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     decision:
                       description: Approved, Rejected, or Withdrawn, which retracts
                         the person's own entry.
@@ -1124,6 +1132,33 @@ spec:
                   description: 'An obligation of a change: a bypassed gate, its ratification
                     or its review.'
                   properties:
+                    approvals:
+                      description: 'For Ratification: who has to ratify if the environments
+                        no longer have emergency rules.'
+                      items:
+                        description: How many different people with a role are required.
+                        properties:
+                          count:
+                            description: Number of different people. Default 1.
+                            format: int64
+                            maximum: 10
+                            minimum: 1
+                            type: integer
+                          role:
+                            description: The role, as named in RBAC (approvalroles).
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - role
+                        type: object
+                      maxItems: 8
+                      minItems: 1
+                      type: array
+                      x-kubernetes-list-map-keys:
+                      - role
+                      x-kubernetes-list-type: map
                     dueBy:
                       description: Deadline. An overdue debt blocks other changes.
                       format: date-time
@@ -1135,7 +1170,7 @@ spec:
                       type: string
                     gate:
                       description: Soak, Cadence, ChangeWindow, ReviewDebt, SignOffs,
-                        Evidence, Order, Ticket, Ratification or Review.
+                        Evidence, Order, Ticket, Metrics, Ratification or Review.
                       maxLength: 32
                       type: string
                     settledAt:
@@ -1259,10 +1294,22 @@ spec:
                 description: The command that approves this change.
                 maxLength: 2048
                 type: string
+              howToConfirm:
+                description: The command that confirms the first of unmetConditions.
+                maxLength: 2048
+                type: string
               inUse:
                 description: True in phases Implement and Review. The change cannot
                   be deleted then.
                 type: boolean
+              knownFailures:
+                description: IDs of all failures that were reported for its releases.
+                  A new one voids the approvals.
+                items:
+                  maxLength: 253
+                  type: string
+                maxItems: 1024
+                type: array
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals
                   that each still lacks.
@@ -1348,6 +1395,10 @@ spec:
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
+                    enforcesCondition:
+                      description: 'true: its condition has to be confirmed. Conditions
+                        that older operators saw are notes.'
+                      type: boolean
                     index:
                       description: Index of the entry in approvals, starting at 0.
                       format: int64
@@ -1514,6 +1565,16 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
+              outcome:
+                description: 'In phase Closed: the outcome of the review. Never Successful
+                  if the release failed, did not stay, or has no result of its watch
+                  period.'
+                enum:
+                - Successful
+                - WithIssues
+                - BackedOut
+                - Failed
+                type: string
               phase:
                 description: ITIL phase of the change, for people.
                 enum:
@@ -1603,6 +1664,13 @@ spec:
                       description: Why the comparison failed.
                       maxLength: 512
                       type: string
+                    context:
+                      description: 'Digest of what else approvals are bound to: soakMetrics,
+                        watch, canary, calendarRef, the pause between clusters, the
+                        metrics servers, and knownFailures.'
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
                     digest:
                       description: Digest of the plan.
                       maxLength: 71
@@ -1616,6 +1684,12 @@ spec:
                     environment:
                       description: Name of the environment. For a bulk change, stack/environment.
                       maxLength: 253
+                      type: string
+                    formerContext:
+                      description: The context in which approvals from before an upgrade
+                        of Lockflight count.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
                       type: string
                     formerDigest:
                       description: Digest of the plan from before an upgrade of Lockflight,
@@ -1789,8 +1863,9 @@ spec:
                         - Evidence
                         - Order
                         - Ticket
+                        - Metrics
                         type: string
-                      maxItems: 8
+                      maxItems: 9
                       type: array
                       x-kubernetes-list-type: set
                     by:
@@ -2157,6 +2232,44 @@ spec:
                   - message
                   type: object
                 maxItems: 64
+                type: array
+              unmetConditions:
+                description: Conditions of approvals that nobody has confirmed yet.
+                  Nothing starts until then.
+                items:
+                  description: The condition of an approval. Nothing starts under
+                    the change until somebody with that role confirms it.
+                  properties:
+                    by:
+                      description: Person who set it.
+                      maxLength: 253
+                      type: string
+                    confirmedBy:
+                      description: Person who confirmed that it is met.
+                      maxLength: 253
+                      type: string
+                    index:
+                      description: Index of the entry in the approvals of the change,
+                        starting at 0.
+                      format: int64
+                      type: integer
+                    role:
+                      description: The role in which it was set, and has to be confirmed.
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    text:
+                      description: The condition.
+                      maxLength: 1024
+                      type: string
+                  required:
+                  - index
+                  - role
+                  - by
+                  - text
+                  type: object
+                maxItems: 32
                 type: array
               usedBy:
                 description: An environment that a promotion changed under this approval.

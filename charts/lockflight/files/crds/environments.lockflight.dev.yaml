@@ -292,8 +292,9 @@ spec:
                         - role
                         x-kubernetes-list-type: map
                       bypass:
-                        description: 'Gates that it may bypass. Everything bypassed
-                          is due afterwards. Default: none.'
+                        description: 'Gates that it may bypass. With Metrics or Soak,
+                          it continues if a verification by metrics has no value.
+                          Everything bypassed is due afterwards. Default: none.'
                         items:
                           description: Gates that an emergency may bypass. Those that
                             protect the content, permissions and target are not included.
@@ -306,8 +307,9 @@ spec:
                           - Evidence
                           - Order
                           - Ticket
+                          - Metrics
                           type: string
-                        maxItems: 8
+                        maxItems: 9
                         type: array
                         x-kubernetes-list-type: set
                       orderDownTo:
@@ -1969,6 +1971,14 @@ spec:
                       description: Optional comment.
                       maxLength: 1024
                       type: string
+                    confirms:
+                      description: 'With Approved, on a change: the indexes of earlier
+                        approvals in this role whose condition is met.'
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     decision:
                       description: Approved, Rejected, or Withdrawn, which retracts
                         the person's own entry.
@@ -2284,6 +2294,12 @@ spec:
                 - application
                 - namespace
                 x-kubernetes-list-type: map
+              firstMetricsServers:
+                description: Digest of the first metricsServers. With others, the
+                  baseline has to be approved again.
+                maxLength: 71
+                pattern: ^sha256:[0-9a-f]{64}$
+                type: string
               governance:
                 description: Who must approve it. For a baseline, the governance in
                   effect, which also approves its own change and removal.
@@ -2446,6 +2462,14 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              metricsServers:
+                description: 'In a baseline: the values metricsServers of the operator''s
+                  chart, if any.'
+                items:
+                  maxLength: 512
+                  type: string
+                maxItems: 1024
+                type: array
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals
                   that each still lacks.
@@ -2588,6 +2612,12 @@ spec:
                       items:
                         description: The deployed revision of one Helm release.
                         properties:
+                          digest:
+                            description: Digest of that Release. Absent if it was
+                              deleted.
+                            maxLength: 71
+                            pattern: ^sha256:[0-9a-f]{64}$
+                            type: string
                           helmRelease:
                             description: Name of the Helm release.
                             maxLength: 253
@@ -2601,6 +2631,11 @@ spec:
                             description: UID of the Promotion that deployed it first.
                             maxLength: 64
                             type: string
+                          release:
+                            description: The Release that it belongs to. Absent if
+                              that was deleted.
+                            maxLength: 253
+                            type: string
                           releaseDigest:
                             description: First 40 characters of the release digest.
                             maxLength: 253
@@ -2612,8 +2647,14 @@ spec:
                           verified:
                             description: Whether that deployment was verified.
                             type: boolean
+                          verifiedAt:
+                            description: If so, when the Release was last verified
+                              here.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
                           version:
-                            description: Version of the Release that it belongs to.
+                            description: Version of that Release.
                             maxLength: 253
                             type: string
                         required:
@@ -2752,6 +2793,27 @@ spec:
                   - message
                   type: object
                 maxItems: 64
+                type: array
+              unknownTargets:
+                description: 'After a restore: applications of which it is not known
+                  what runs, until their next promotion.'
+                items:
+                  description: An application that was deployed after the backup from
+                    which the environment was restored.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    lastStarted:
+                      description: Version of the last start that the audit trail
+                        has.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - application
+                  type: object
+                maxItems: 256
                 type: array
               unreachableClusters:
                 description: Its clusters that cannot be used now, for people who

@@ -307,6 +307,11 @@ spec:
                           description: The condition under which it was given.
                           maxLength: 1024
                           type: string
+                        confirmedBy:
+                          description: Person who confirmed that the condition is
+                            met.
+                          maxLength: 253
+                          type: string
                         index:
                           description: Index of the entry in the approvals of the
                             change, starting at 0.
@@ -348,6 +353,45 @@ spec:
                     - Normal
                     - Emergency
                     type: string
+                  conditions:
+                    description: The conditions that were confirmed, also those of
+                      approvals that no longer counted.
+                    items:
+                      description: The condition of an approval. Nothing starts under
+                        the change until somebody with that role confirms it.
+                      properties:
+                        by:
+                          description: Person who set it.
+                          maxLength: 253
+                          type: string
+                        confirmedBy:
+                          description: Person who confirmed that it is met.
+                          maxLength: 253
+                          type: string
+                        index:
+                          description: Index of the entry in the approvals of the
+                            change, starting at 0.
+                          format: int64
+                          type: integer
+                        role:
+                          description: The role in which it was set, and has to be
+                            confirmed.
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        text:
+                          description: The condition.
+                          maxLength: 1024
+                          type: string
+                      required:
+                      - index
+                      - role
+                      - by
+                      - text
+                      type: object
+                    maxItems: 32
+                    type: array
                   freezes:
                     description: Active freezes that did not stop it.
                     items:
@@ -1017,6 +1061,11 @@ spec:
                 items:
                   description: The deployed revision of one Helm release.
                   properties:
+                    digest:
+                      description: Digest of that Release. Absent if it was deleted.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
                     helmRelease:
                       description: Name of the Helm release.
                       maxLength: 253
@@ -1030,6 +1079,11 @@ spec:
                       description: UID of the Promotion that deployed it first.
                       maxLength: 64
                       type: string
+                    release:
+                      description: The Release that it belongs to. Absent if that
+                        was deleted.
+                      maxLength: 253
+                      type: string
                     releaseDigest:
                       description: First 40 characters of the release digest.
                       maxLength: 253
@@ -1041,8 +1095,13 @@ spec:
                     verified:
                       description: Whether that deployment was verified.
                       type: boolean
+                    verifiedAt:
+                      description: If so, when the Release was last verified here.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     version:
-                      description: Version of the Release that it belongs to.
+                      description: Version of that Release.
                       maxLength: 253
                       type: string
                   required:
@@ -2093,6 +2152,13 @@ spec:
                     format: date-time
                     pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                     type: string
+                  cluster:
+                    description: 'Between two clusters: the one that is watched before
+                      the next starts. Absent after the last.'
+                    maxLength: 40
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                    type: string
                   finishedAt:
                     description: When the result was known.
                     format: date-time
@@ -2678,6 +2744,12 @@ spec:
                       type: array
                     verifiedAt:
                       description: When all verifications there had passed.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    watchedAt:
+                      description: When the watch period before the next cluster had
+                        passed.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
