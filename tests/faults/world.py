@@ -218,13 +218,16 @@ class ClusterWorld(World):
         return self._there.summary()
 
     def remove(self) -> None:
-        """Delete everything. With the rights of a thousand stacks left behind, every request would become slow."""
+        """Delete the stack, and its rights elsewhere: those of a thousand stacks would make every request slow.
+
+        Its target namespaces stay. They cost nothing, and deleting them takes a fifth of all requests.
+        """
         self._there.remove()
         for manifest in sorted(self._applied):
             obj = json.loads(manifest.replace(_ANY_STACK, self.stack))
-            namespace = obj["metadata"].get("namespace", "")
-            if namespace in ("", NAMESPACE) and self.stack in obj["metadata"]["name"]:
-                self._admin.delete(obj["kind"].lower(), obj["metadata"]["name"], namespace)
+            kind, name, namespace = obj["kind"], obj["metadata"]["name"], obj["metadata"].get("namespace", "")
+            if "Role" in kind and namespace in ("", NAMESPACE) and self.stack in name:
+                self._admin.delete(kind.lower(), name, namespace)
 
     @property
     def environments(self) -> Sequence[str]:
