@@ -33,7 +33,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade soak test-platforms test-older older-kubernetes gitops test-gitops test-tickets test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate soak test-platforms test-older older-kubernetes gitops test-gitops test-tickets test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -90,6 +90,9 @@ test-upgrade: setup ## Upgrade from each released commit, or FROM=COMMIT or FROM
 
 screenshots: setup ## Write a screenshot of each web page to dist/screenshots, and renew docs/pipeline.png
 	@$(RUN) tests.unit.web.screenshots
+
+simulate: setup ## Check the invariants in new random histories of the whole engine, for 30 minutes or MINUTES=…
+	@$(RUN) tests.simulation --minutes $(MINUTES) $(ARGS)
 
 soak: setup ## Inject random faults for 30 minutes, or MINUTES=…
 	@$(RUN) tests.faults.soak $(MINUTES)

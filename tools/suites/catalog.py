@@ -32,6 +32,7 @@ class Suite:
 
 
 _SHARDS = 3
+_PARTLY_SLOW = ("test-integration", "test-e2e", "test-tickets")
 _IMAGE_PYTHON = "3.13"
 _PROMETHEUS = (needs.program("prometheus"), needs.program("promtool"))
 _KIND = (needs.docker, needs.program("kind"))
@@ -42,10 +43,10 @@ SUITES = (
     Suite("test", (("test",),), includes=("test-fast",)),
     Suite("core", (("test-core",),)),
     *(
-        Suite(f"slow-{n}", (("test-slow", f"SHARD={n}/{_SHARDS}"),), includes=("test-integration", "test-e2e"))
+        Suite(f"slow-{n}", (("test-slow", f"SHARD={n}/{_SHARDS}"),), includes=_PARTLY_SLOW)
         for n in range(1, _SHARDS + 1)
     ),
-    Suite("tickets", (("test-tickets",),)),
+    Suite("simulation", (("simulate",),)),
     Suite("upgrade", (("test-upgrade",),), needs=(needs.history,)),
     Suite("demo", (("clean",), ("demo",)), 60, in_new_clone=True),
     Suite("image", (("test-image",),), 60, (needs.root_on_linux,)),
