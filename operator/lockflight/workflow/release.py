@@ -6,6 +6,7 @@ from itertools import chain
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, Tier, condition, find, merge
 from lockflight.api.environment import Environment
@@ -140,7 +141,8 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     if (held := hold_entry(release)) is not None:
         await deps.audit.seal(stack, held)
     status, retry_at = await _resolve_charts(deps, release)
-    status = await _remember_failures(deps, release.with_fields(status=status), is_new=release.status.digest is None)
+    if release.status.digest is None and status.digest is not None:
+        status = await _with_recorded_failures(deps, release.with_fields(status=status))
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
@@ -169,21 +171,25 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     next_check = await _create_automatic_promotions(deps, written, effective_environments)
     written = await set_promotable_condition(deps, written, effective_environments, promotions)
     times = (retry_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
+    # Last, because it may need the archive, for which nothing else waits.
+    await _record_failures(deps, written)
     return min((t for t in times if t is not None), default=None)
 
 
-async def _remember_failures(deps: Deps, release: Release, *, is_new: bool) -> ReleaseStatus:
-    """Record the failures of its digest. A new release gets those on record, in the same write as its digest."""
-    if release.status.digest is None or not (is_new or evidence_failures(release)):
-        return release.status
+async def _with_recorded_failures(deps: Deps, release: Release) -> ReleaseStatus:
+    """A new release gets the failures that are on record for its digest, in the same write as that digest."""
+    return with_earlier_failures(release, recorded_failures(await _last_record_of_digest(deps, release))).status
+
+
+async def _record_failures(deps: Deps, release: Release) -> None:
+    if evidence_failures(release) and (entry := failures_entry(release, await _last_record_of_digest(deps, release))):
+        await deps.audit.seal(release.metadata.namespace, entry)
+
+
+async def _last_record_of_digest(deps: Deps, release: Release) -> AuditRecordSpec | None:
     subject = digest_subject(release)
     record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
-    last = record.spec if record is not None else None
-    if is_new:
-        release = with_earlier_failures(release, recorded_failures(last))
-    if (entry := failures_entry(release, last)) is not None:
-        await deps.audit.seal(subject.namespace, entry)
-    return release.status
+    return record.spec if record is not None else None
 
 
 def _with_back_merge(

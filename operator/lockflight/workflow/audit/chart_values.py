@@ -1,5 +1,7 @@
 """Records the values of the operator's chart that are rules: ``identities`` and ``metricsServers``."""
 
+from dataclasses import replace
+
 from lockflight.api.auditrecord import AuditSubject
 from lockflight.api.environment import Environment
 from lockflight.policy.analysis.servers import describe_servers
@@ -12,6 +14,8 @@ from lockflight.policy.audit.chain import (
     identities_changed,
 )
 from lockflight.policy.gates.rules import baseline_digest, with_metrics_servers
+from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.plan import short_digest
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -34,12 +38,16 @@ async def seal_metrics_servers(deps: Deps, *, may_be_first: bool = True) -> None
     subject = AuditSubject(
         kind=METRICS_SERVERS_KIND, namespace=root, name=METRICS_SERVERS_NAME, uid=METRICS_SERVERS_NAME
     )
-    before = await deps.audit.rule(subject.kind, root, subject.name)
-    if before is None and not may_be_first:
+    last = next((each for each in await deps.audit.rules() if each.kind == subject.kind), None)
+    if last is None and not may_be_first:
         return
-    spec = {"servers": servers} if servers else {}
-    if entry := chart_values_changed(subject, spec, before, _baselines_with_digests(deps)):
-        await deps.audit.seal(root, entry)
+    # The key names the content, because the record may only be in the archive, for which no deployment waits.
+    content = short_digest(canonical_digest(servers))
+    if last is None or not last.key.endswith(content):
+        before = await deps.audit.rule(subject.kind, root, subject.name)
+        spec = {"servers": servers} if servers else {}
+        if entry := chart_values_changed(subject, spec, before, _baselines_with_digests(deps)):
+            await deps.audit.seal(root, replace(entry, key=f"{entry.key}/{content}"))
     deps.checked.metrics_servers_recorded = True
 
 
