@@ -5,7 +5,7 @@ import pytest
 from tests.workflow.terminal import type_in
 from tests.workflow.test_back_out_across_irreversible import failed_migration
 from tests.workflow.test_bulk import put
-from tests.workflow.test_metrics import MeasuredWorld
+from tests.workflow.test_metrics import EMERGENCIES, MeasuredWorld
 from tests.workflow.world import INTEGRATION, PRODUCTION, ROOT
 
 PAIR = {"app": {}, "web": {}}
@@ -66,3 +66,15 @@ async def test_nobody_is_asked_to_approve_a_rollback_across_a_migration():
     world = await failed_migration("production", PRODUCTION)
     with pytest.raises(AssertionError, match=r"cannot go back to payments-1\.0\.0: payments-1\.1\.0 was applied"):
         await roll_back(world, "--reason", "errors", "--assessment", "small")
+
+
+async def test_an_emergency_fix_after_a_failed_migration_asks_for_its_plan_before_anybody_approves():
+    world = await failed_migration("production", PRODUCTION | EMERGENCIES)
+    fix = await world.release("1.1.1")
+    await world.settle()
+    command = ["lockflight", "-n", "payments", "emergency", "deploy", fix, "--env", "production", "--incident", "INC-1"]
+    with pytest.raises(AssertionError, match=r"payments-1\.1\.0 was applied .* --strategy RollForward"):
+        await type_in(world, command, "jo")
+    await type_in(world, [*command, "--strategy", "RollForward", "--step", "Fix it again."], "jo")
+    await world.settle()
+    assert await world.gate(f"{fix}-production", "RollbackPlan") == "Passed"

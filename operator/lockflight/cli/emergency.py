@@ -24,8 +24,11 @@ from lockflight.cli.release import ensure_release, source
 from lockflight.cli.releasespec import Origin, build, components, with_release_names
 from lockflight.cli.rollback import ran_before, runs_there
 from lockflight.operations.emergencies import NOT_ASSESSED, Emergency, drafted_rollback_plan, ensure_emergency_change
+from lockflight.operations.rollbacks import why_no_way_back
 from lockflight.policy.changes.lifecycle import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
+
+_DESCRIBE_ROLLBACK = "describe it with --strategy RollForward|Restore|Manual and --step"
 
 
 @click.group(cls=Group)
@@ -167,7 +170,12 @@ def deploy(
     drafted = drafted_rollback_plan(release_object, target)
     plan = {"strategy": given["strategy"], "steps": list(given["steps"])} if given["strategy"] else None
     if plan is None and drafted is None:
-        msg = "Helm cannot roll this release back: describe it with --strategy RollForward|Restore|Manual and --step"
+        msg = f"Helm cannot roll this release back: {_DESCRIBE_ROLLBACK}"
+        raise click.UsageError(msg)
+    uses_helm = plan is None and drafted is not None and drafted.strategy is Strategy.HELM_ROLLBACK
+    if uses_helm and (obstacle := why_no_way_back(app, target, release_object.spec.application)):
+        # Gate RollbackPlan would stay closed, and the edit that opens it would void the approval.
+        msg = f"Helm cannot return to what was last verified, because {obstacle}: {_DESCRIBE_ROLLBACK}"
         raise click.UsageError(msg)
     _raise(app, release_object, target, Action.DEPLOY, plan or (drafted.dump() if drafted else {}), given)
 

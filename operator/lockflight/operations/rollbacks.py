@@ -114,6 +114,17 @@ def refuse_closed_way(app: Session, target: Environment, running: TargetStatus, 
         raise CliError(problem, advice=f"run {app.command(f'promote {name} --env {target.metadata.name}')}")
 
 
+def why_no_way_back(app: Session, target: Environment, application: str) -> str | None:
+    """Why a deployment that fails could not return to what was last verified; None if it could."""
+    shown = next((each for each in target.status.targets if each.application == application), None)
+    if shown is None:
+        return None
+    history = _history(app, target, shown)
+    last_verified = next(iter(history.verified_releases()), None)
+    way = way_back(history, last_verified)
+    return way.obstacle if way.irreversible is not None or way.has_gap else None
+
+
 def _history(app: Session, target: Environment, running: TargetStatus) -> TargetHistory:
     """The history of a target, as far as people can read it."""
     name, application = target.metadata.name, running.application

@@ -115,6 +115,9 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
         running = rollbacks.runs_there(app, target, application)
         release, others = _fix(app, objects, fix, running) if fix else _way_back(visit, app, target, running)
         drafted = emergencies.drafted_rollback_plan(release, target) if fix else None
+        uses_helm = drafted is not None and drafted.strategy is Strategy.HELM_ROLLBACK
+        if uses_helm and rollbacks.why_no_way_back(app, target, application):
+            drafted = None
         plan = drafted.dump() if drafted else None if fix else {"strategy": Strategy.HELM_ROLLBACK.value, "steps": []}
         fields = [*_incident_fields(visit, objects, release, target), *(() if plan else ROLLBACK_FIELDS)]
         action = PromotionAction.DEPLOY if fix else PromotionAction.ROLLBACK
