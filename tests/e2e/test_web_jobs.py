@@ -194,7 +194,7 @@ def test_five_jobs_without_a_terminal(stack: Stack, background: Background, chro
     assert sorted(of_people) == sorted([
         *[("carol", "SignedOff", "Promotion")] * 2,
         ("bob", "Deferred", "ChangeRequest"), ("bob", "Approved", "ChangeRequest"),
-        *[("alice", "Approved", "ChangeRequest")] * 2, ("alice", "Reviewed", "ChangeRequest"),
+        *[("alice", "Approved", "ChangeRequest")] * 3, ("alice", "Reviewed", "ChangeRequest"),
         ("erin", "Approved", "ChangeRequest"),
         *[("alice", "RulesChanged", "FreezeWindow")] * 2, ("bob", "RulesChanged", "FreezeWindow"),
         ("dana", "PutOnHold", "Release"), ("dana", "Resumed", "Release"), ("dana", "Aborted", "Promotion"),
