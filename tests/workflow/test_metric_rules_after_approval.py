@@ -78,11 +78,12 @@ async def test_other_servers_need_a_new_approval_of_the_baseline():
     assert (_approved(world, BASE)[0], await world.phase(promotion)) == ("True", "Succeeded")
 
 
+async def without_contexts(deps, change, plans, environments):
+    return plans
+
+
 @pytest.mark.parametrize("is_seen_before", [False, True])
 async def test_an_approval_from_before_the_upgrade_counts_for_the_checks_of_its_time(is_seen_before, monkeypatch):
-    async def without_contexts(deps, change, plans, environments):
-        return plans
-
     with monkeypatch.context() as earlier_version:
         earlier_version.setattr("lockflight.workflow.change.gather.with_contexts", without_contexts)
         world = await approved_with_watch()
@@ -97,5 +98,23 @@ async def test_an_approval_from_before_the_upgrade_counts_for_the_checks_of_its_
     assert await world.gate(promotion, "ChangeControl") == "ApprovalsMissing"
 
     await world.edit("Environment", "production", **WATCH)
+    await world.settle()
+    assert await world.phase(promotion) == "Succeeded"
+
+
+async def test_an_upgrade_keeps_an_approval_if_checks_were_only_added_since(monkeypatch):
+    with monkeypatch.context() as earlier_version:
+        earlier_version.setattr("lockflight.workflow.change.gather.with_contexts", without_contexts)
+        world = MeasuredWorld()
+        await world.environment("production", PRODUCTION)
+        await world.change("chg", await world.release("1.0.0"))
+        await world.settle()
+        await world.approve("chg")
+        await world.settle()
+        await world.edit("Environment", "production", **WATCH)
+        await world.settle()
+
+    await world.restart()
+    promotion = await world.promote("payments-1.0.0", "production")
     await world.settle()
     assert await world.phase(promotion) == "Succeeded"

@@ -39,6 +39,15 @@ def context_digest(spec: EnvironmentSpec, stack: str, servers: Sequence[MetricsS
     )
 
 
+def with_added_rules(approved: EnvironmentSpec, current: EnvironmentSpec) -> EnvironmentSpec:
+    """``approved`` with the rules of the context that it lacked altogether: nobody has relied on their absence."""
+    lacking = (name for name, is_whole in RULES_IN_CONTEXT.items() if is_whole is True and not getattr(approved, name))
+    added = {name: getattr(current, name) for name in lacking}
+    if approved.target is None or approved.target.pause_between_clusters is None:
+        added["target"] = current.target
+    return approved.with_fields(**added)
+
+
 def known_failures(
     change: ChangeRequest, releases: Iterable[Release], promotions: Collection[Promotion]
 ) -> tuple[str, ...]:

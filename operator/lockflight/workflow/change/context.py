@@ -8,7 +8,7 @@ from pydantic import ValidationError
 from lockflight.api.auditrecord import ACTION_LABEL, AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangePlan, ChangeRequest
 from lockflight.api.environment import Environment, EnvironmentSpec
-from lockflight.policy.approvals.context import context_digest
+from lockflight.policy.approvals.context import context_digest, with_added_rules
 from lockflight.policy.changes.change import current_uses
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -34,9 +34,8 @@ async def with_contexts(
         if status.observed_generation != change.metadata.generation:
             former = None
         elif before is not None and before.context is None:
-            former = context_digest(
-                await _rules_when_approved(deps, change, stack, effective), stack, servers, failures
-            )
+            approved = await _rules_when_approved(deps, change, stack, effective)
+            former = context_digest(with_added_rules(approved, effective.spec), stack, servers, failures)
         return plan.with_fields(context=context_digest(effective.spec, stack, servers, failures), former_context=former)
 
     return tuple([await with_context(plan) for plan in plans])
