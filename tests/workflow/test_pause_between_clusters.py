@@ -110,7 +110,9 @@ async def test_an_emergency_that_may_skip_metrics_continues_without_values_and_o
     await world.settle()
     await world.advance(minutes=31)
     assert versions(world) == {"eu": "1.0.0", "us": "1.0.0"}
-    assert "eu was not watched" in str((await world.status("ChangeRequest", "fix"))["debts"])
+    change = await world.status("ChangeRequest", "fix")
+    assert "eu was not watched" in str(change["debts"])
+    assert change["usedBy"][0].get("unwatched"), "so that it cannot close as Successful"
 
 
 async def test_deleting_the_aborted_promotion_does_not_skip_the_pause():

@@ -31,6 +31,9 @@ class EvidenceFailure(Schema):
         None, description="The result with which the same user replaced it. Absent: the failure stands."
     )
     reason: Comment | None = Field(None, description="Why it was replaced.")
+    older_entries: int | None = Field(
+        None, description="After a restore: how many entries of status.evidence are older, and do not replace it."
+    )
 
 
 class ReplacedFailure(Schema):

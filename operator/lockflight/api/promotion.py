@@ -458,6 +458,9 @@ class PromotionStatus(Schema):
         None, description="After a failure or an abort that changed the target: what ran there when it ended."
     )
     authorization: Authorization | None = None
+    irreversible: bool | None = Field(
+        None, description="true: at the start, its release said that it cannot be rolled back."
+    )
 
 
 class Promotion(Restorable):

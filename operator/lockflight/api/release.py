@@ -576,7 +576,7 @@ class ReleaseStatus(Schema):
     )
     earlier_hold: Reason | None = Field(
         None,
-        description="The hold of a deleted release with this name. It applies until spec.hold is first edited: "
+        description="The hold of an earlier release of this version. It applies until spec.hold is first edited: "
         "lockflight unhold ends it.",
     )
     legacy_evidence: int | None = Field(

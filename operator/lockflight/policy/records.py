@@ -178,8 +178,9 @@ def abort_entry(promotion: Promotion) -> AuditEntry | None:
 def hold_entry(release: Release) -> AuditEntry | None:
     """The audit entry for a hold, or for its end, that the status does not show yet."""
     generation, ready = release.metadata.generation, find(release.status.conditions, READY)
+    is_new_without_hold = generation == 1 and release.spec.hold is None
     # A deletion is a new generation, too.
-    if generation in (1, release.status.observed_generation) or release.metadata.deletion_timestamp:
+    if is_new_without_hold or generation == release.status.observed_generation or release.metadata.deletion_timestamp:
         return None
     key = f"generation/{generation}"
     if release.spec.hold is not None:

@@ -265,6 +265,8 @@ class Snapshot:
     """The current context of the plan under ``change``: see policy.approvals.context. Only the operator knows it."""
     rejected_changes: tuple[str, ...] = ()
     """For a standard change: the other changes for this release and environment that somebody has rejected."""
+    orphaned_promotions: tuple[Promotion, ...] = ()
+    """The promotions into this environment whose Release was deleted, of any application."""
 
     @property
     def change(self) -> ChangeRequest | None:

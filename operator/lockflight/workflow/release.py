@@ -8,7 +8,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, Tier, condition, find, merge
+from lockflight.api.common import API_VERSION, Reason, Tier, condition, find, merge
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release, ReleaseStatus, ReleaseType, ResolvedComponent
@@ -19,6 +19,7 @@ from lockflight.policy.approvals.failures import evidence_failures, legacy_evide
 from lockflight.policy.approvals.lasting import (
     digest_subject,
     failures_entry,
+    names_with_hold,
     recorded_failures,
     recorded_hold,
     with_earlier_failures,
@@ -192,6 +193,13 @@ async def _last_record_of_digest(deps: Deps, release: Release) -> AuditRecordSpe
     return record.spec if record is not None else None
 
 
+async def _earlier_hold(deps: Deps, release: Release) -> Reason | None:
+    for name in names_with_hold(release):
+        if (last := await deps.audit.rule(release.kind, release.metadata.namespace, name)) is not None:
+            return recorded_hold(last.spec)
+    return None
+
+
 def _with_back_merge(
     deps: Deps, release: Release, effective_environments: Mapping[str, EffectiveEnvironment]
 ) -> tuple[ReleaseStatus, datetime | None]:
@@ -257,8 +265,7 @@ async def _resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, 
     if problem is not None:
         return _not_ready(deps, release, status, problem)
     if status.digest is None:
-        last = await deps.audit.rule(release.kind, release.metadata.namespace, release.metadata.name)
-        status = status.with_fields(earlier_hold=recorded_hold(last.spec if last is not None else None))
+        status = status.with_fields(earlier_hold=await _earlier_hold(deps, release))
     hold = release.with_fields(status=status).hold
     message = f"held: {hold.reason}" if hold else f"{len(resolved)} component(s) resolved"
     ready = condition(

@@ -13,6 +13,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.rules import metric_rules
 from lockflight.policy.analysis.servers import MetricsServer, describe_servers
+from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.terms.digests import canonical_digest
 
@@ -64,6 +65,7 @@ def known_failures(
     for promotion in promotions:
         has_ended = promotion.status.phase is not None and promotion.status.phase.final
         has_failed = any(entry.result == "Failed" for entry in promotion.status.attestations)
-        if has_ended and has_failed and promotion.spec.environment_ref.name not in own:
+        is_failure = (has_ended and has_failed) or failed_watch(promotion) is not None
+        if is_failure and promotion.spec.environment_ref.name not in own:
             failures.append(f"{promotion.metadata.namespace}/{promotion.metadata.uid}")
     return tuple(dict.fromkeys((*(change.status.known_failures or ()), *sorted(failures))))[-MAX_KNOWN_FAILURES:]

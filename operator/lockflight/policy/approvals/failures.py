@@ -49,7 +49,8 @@ def evidence_failures(release: Release) -> tuple[EvidenceFailure, ...]:
     meta, status, legacy = release.metadata, release.status, legacy_evidence(release)
     if status.digest is None:
         return ()
-    failures = {each.id: each for each in status.earlier_failures or ()}
+    failures = {each.id: each.with_fields(older_entries=None) for each in status.earlier_failures or ()}
+    older_entries = {each.id: each.older_entries or 0 for each in status.earlier_failures or ()}
 
     def reported(place: str, entry: Evidence | EvidenceWord, by: str | None, details: str | None) -> EvidenceFailure:
         identity = short_digest(canonical_digest([meta.uid, place, entry.type, by]))[:16]
@@ -66,7 +67,8 @@ def evidence_failures(release: Release) -> tuple[EvidenceFailure, ...]:
         elif entry.by and (entry.reason or index < legacy):
             replacement = {"replaced_by": entry.result, "reason": _cut(entry.reason)}
             for each in tuple(failures.values()):
-                if (each.type, each.by, each.replaced_by) == (entry.type, entry.by, None):
+                is_later = index >= older_entries.get(each.id, 0)
+                if is_later and (each.type, each.by, each.replaced_by) == (entry.type, entry.by, None):
                     failures[each.id] = each.with_fields(**replacement)
     claims = (
         reported(f"spec/{index}", claim, meta.creator, claim.url)

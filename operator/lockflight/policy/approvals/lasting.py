@@ -48,9 +48,17 @@ def failures_entry(release: Release, last: AuditRecordSpec | None) -> AuditEntry
 def with_earlier_failures(release: Release, failures: Iterable[EvidenceFailure]) -> Release:
     """The release with those failures that it does not know. Of too many, replaced ones are left out."""
     known = {each.id for each in evidence_failures(release)}
-    earlier = [*(release.status.earlier_failures or ()), *(each for each in failures if each.id not in known)]
+    older_entries = len(release.status.evidence) or None
+    unknown = (each.with_fields(older_entries=older_entries) for each in failures if each.id not in known)
+    earlier = [*(release.status.earlier_failures or ()), *unknown]
     kept = sorted(earlier, key=lambda each: each.replaced_by is None)[-MAX_EARLIER_FAILURES:]
     return release.with_fields(status=release.status.with_fields(earlier_failures=tuple(kept) or None))
+
+
+def names_with_hold(release: Release) -> tuple[str, ...]:
+    """The names under which a hold of this release may be on record: its own, then the usual one of its version."""
+    usual = f"{release.spec.application}-{release.spec.version}".lower().replace("+", "-")
+    return tuple(dict.fromkeys((release.metadata.name, usual)))
 
 
 def recorded_hold(last: AuditRecordSpec | None) -> Reason | None:

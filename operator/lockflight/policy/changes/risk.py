@@ -136,10 +136,25 @@ def _has_failed(promotion: Promotion) -> bool:
     return was_unhealthy or promotion.status.phase in FAILED_PHASES
 
 
-def failed_watch_in(environment: str, release: Release, ignored_promotions: Collection[str] = ()) -> bool:
-    """Return whether the release failed a watch period in the environment, and has not passed one since."""
-    passages = (each for each in release.status.environments if each.name == environment)
-    return any(each.unhealthy and each.promotion_uid not in ignored_promotions for each in passages)
+def failed_watch_in(
+    environment: str, release: Release, ignored_promotions: Collection[str] = (), promotions: Iterable[Promotion] = ()
+) -> bool:
+    """Return whether the release failed a watch period in the environment, and has not passed one since.
+
+    ``promotions`` are those into the environment. They show whether the same content has failed under another name.
+    """
+    passage = next((each for each in release.status.environments if each.name == environment), None)
+    if passage is not None and passage.unhealthy and passage.promotion_uid not in ignored_promotions:
+        return True
+    verified_at = passage.verified_at if passage is not None else None
+    return any(
+        verified_at is None or verified_at < (watch.finished_at or watch.until)
+        for each in promotions
+        if (watch := failed_watch(each)) is not None
+        and (each.status.application, each.status.release_digest) == (release.spec.application, release.status.digest)
+        and each.spec.release_ref.name != release.metadata.name
+        and each.metadata.uid not in ignored_promotions
+    )
 
 
 def rollback_rehearsals(
@@ -243,6 +258,7 @@ def target_risk(inputs: GateInput) -> Risk:
     plan, change = inputs.snapshot.plan, inputs.snapshot.change
     own_uses = {use.promotion_uid for use in change.status.used_by} if change else set()
     failed, ended = failure_history(inputs.snapshot.other_promotions, inputs.effective.name, own_uses)
+    earlier = (*inputs.snapshot.other_promotions, *inputs.snapshot.orphaned_promotions)
     return compute_risk(
         Facts(
             tier=inputs.effective.spec.tier,
@@ -253,7 +269,7 @@ def target_risk(inputs: GateInput) -> Risk:
             rehearsed=inputs.snapshot.rollback_tested_in,
             immutable=inputs.snapshot.immutable,
             digest_version=plan.digest_version if isinstance(plan, Plan) else DIGEST_VERSION,
-            unhealthy=failed_watch_in(inputs.effective.name, inputs.release, own_uses),
+            unhealthy=failed_watch_in(inputs.effective.name, inputs.release, own_uses, earlier),
         )
     )
 

@@ -136,6 +136,11 @@ class TargetHistory:
             if is_unverified and has_left_changes(promotion) and _start_order(promotion)[0] > since:
                 yield self.releases.get(promotion.spec.release_ref.name)
 
+    def irreversible_since(self, since: datetime) -> Iterator[Promotion]:
+        """The irreversible deployments after that time. A Release that was created again may say otherwise."""
+        irreversible = (each for each in self.promotions if each.status.irreversible and has_left_changes(each))
+        return (each for each in irreversible if _start_order(each)[0] > since)
+
     def applied_after(self, revisions: Iterable[Revision], digests: Collection[str]) -> Iterator[Release | None]:
         """The releases in Helm's history after ``revisions``, except ``digests``; None for each that was deleted.
 

@@ -6,6 +6,7 @@ after a failed watch period, and the commands all ask ``way_back``.
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
+from datetime import datetime
 
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release, ReleaseType
@@ -59,11 +60,19 @@ def way_back(history: TargetHistory, to: Release | None = None, *, undoing: Coll
     verified = [*filter(history.is_verified, candidates)]
     revisions = {top.helm_release: _newest(verified, top.helm_release) for top in history.newest()}
     targets = [each for each in revisions.values() if each is not None]
-    crossed = _crossed(history, targets, {each.release_digest for each in targets} if wanted is None else {wanted})
+    digests = {each.release_digest for each in targets} if wanted is None else {wanted}
+    since = min(filter(None, map(history.last_arrival, digests)), default=None)
+    crossed = _crossed(history, targets, digests, since)
+    irreversible = [each.metadata.name for each in crossed if each and each.spec.irreversible()]
+    irreversible += [
+        each.spec.release_ref.name
+        for each in (history.irreversible_since(since) if since is not None else ())
+        if short_digest(each.status.release_digest or "") not in digests
+    ]
     is_direct = to is not None and _ran_before(history, to, undoing)
     return WayBack(
         revisions,
-        irreversible=min((each.metadata.name for each in crossed if each and each.spec.irreversible()), default=None),
+        irreversible=min(irreversible, default=None),
         has_gap=any(each is None for each in crossed),
         is_direct=is_direct,
         higher_than=_lower_version(history, to, is_direct=is_direct) if to is not None else None,
@@ -75,11 +84,12 @@ def _newest(revisions: Iterable[Revision], helm_release: str) -> Revision | None
     return max(own, key=lambda each: each.revision, default=None)
 
 
-def _crossed(history: TargetHistory, targets: Collection[Revision], digests: Collection[str]) -> list[Release | None]:
+def _crossed(
+    history: TargetHistory, targets: Collection[Revision], digests: Collection[str], since: datetime | None
+) -> list[Release | None]:
     """The other releases that were applied since ``digests`` last were; None for each that was deleted."""
     if not digests:
         return []
-    since = min(filter(None, map(history.last_arrival, digests)), default=None)
     recorded = history.applied_since(since) if since is not None else ()
     others = (each for each in recorded if each is None or short_digest(each.status.digest or "") not in digests)
     return [*history.applied_after(targets, digests), *others]

@@ -61,7 +61,7 @@ from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.definitions import live_definitions, running_with_definitions
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
-from lockflight.workflow.gather.snapshot import changes_with_debts, possible_rehearsals
+from lockflight.workflow.gather.snapshot import changes_with_debts, orphaned_promotions, possible_rehearsals
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of
@@ -210,6 +210,7 @@ async def _assess_target(
     place = target_value(application, environment.metadata.name)
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place)
     failed, ended = failure_history(promotions, environment.metadata.name, ignored_promotions)
+    earlier = (*promotions, *orphaned_promotions(deps, stack, environment.metadata.name))
     tiers = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, stack)}
     running_revisions = () if isinstance(revisions, PlanProblem) else revisions
     immutable = await find_immutable_changes(deps, release, planned, running_revisions, fresh=False)
@@ -221,7 +222,7 @@ async def _assess_target(
         irreversible=planned.plan.irreversible,
         failed=failed,
         ended=ended,
-        unhealthy=failed_watch_in(environment.metadata.name, release, ignored_promotions),
+        unhealthy=failed_watch_in(environment.metadata.name, release, ignored_promotions, earlier),
         rehearsed=rollback_rehearsals(release, possible_rehearsals(deps, release), tiers, tier),
     )
     return Assessment(

@@ -16,6 +16,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import Debt
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Promotion
+from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.approvals.coverage import with_coverage
 from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.change import (
@@ -157,6 +158,8 @@ async def record_use(
             use = use.with_fields(
                 freezes=tuple(dict.fromkeys((*before.freezes, *use.freezes))),
                 approvals=tuple(sorted({*(before.approvals or ()), *(approvals or ())})),
+                # The start in this cluster ends what the promotion shows of the watch period in the one before.
+                unwatched=before.unwatched or is_inconclusive(promotion.status.watch) or None,
             )
     status = {
         "used_by": (*other_uses, use),

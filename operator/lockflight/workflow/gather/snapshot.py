@@ -28,7 +28,7 @@ from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.gather.rule_lookup import calendar_of, change_systems_of, standard_change_of, untracked_uses_of
 from lockflight.workflow.runtime.context import ReadContext
-from lockflight.workflow.runtime.keys import Index, Key, key_of
+from lockflight.workflow.runtime.keys import Index, Key, key_of, target_value
 from lockflight.workflow.runtime.state import LastSeen
 from lockflight.workflow.runtime.store import Store
 
@@ -101,6 +101,7 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         standard_change=standard,
         standard_uses=untracked_uses_of(context, standard) if standard else (),
         rejected_changes=_rejected_changes(context, promotion, objects.changes[0]) if standard else (),
+        orphaned_promotions=orphaned_promotions(context, stack, promotion.spec.environment_ref.name),
         # A bulk change is approved in its own namespace, so only delegations from there count.
         delegations=tuple(
             d
@@ -304,6 +305,11 @@ def _upstream_environments(
             upstream[name] = apply_baseline(context, by_name[name], objects.baselines, objects.environments)
             pending += upstream[name].promotes_from if all_upstream else ()
     return upstream
+
+
+def orphaned_promotions(context: ReadContext, stack: str, environment: str) -> tuple[Promotion, ...]:
+    """The promotions into an environment whose Release was deleted."""
+    return context.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value("", environment))
 
 
 def _rejected_changes(context: ReadContext, promotion: Promotion, own: ChangeRequest) -> tuple[str, ...]:

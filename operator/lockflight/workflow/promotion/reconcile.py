@@ -356,6 +356,7 @@ async def _write_intent(
 ) -> Promotion:
     """Write what is about to happen. Raises ConflictError if the promotion changed since the gates were evaluated."""
     promotion, now = snapshot.promotion, deps.clock.now()
+    deployed = snapshot.release if promotion.spec.action is Action.DEPLOY else None
     removes = promotion.spec.action is Action.REMOVE
     verb, reason = ("removing", reasons.REMOVING) if removes else ("applying", reasons.DEPLOYING)
     status = enter_phase(
@@ -377,6 +378,7 @@ async def _write_intent(
         release_digest=snapshot.release.status.digest if snapshot.release else None,
         covers=covered_by_sign_offs(deps, snapshot),
         authorization=permit,
+        irreversible=True if deployed is not None and deployed.spec.irreversible() else None,
         forecast=None,
         # That of the cluster before.
         watch=None,
