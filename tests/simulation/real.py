@@ -1,7 +1,12 @@
 """The stage on a real API server, with real Helm, and what of a history can be played there."""
 
+import asyncio
+import json
 from dataclasses import replace
+from typing import Any
 
+from lockflight.api.common import EDITORS_ANNOTATION
+from lockflight.api.kinds import BY_NAME
 from tests.simulation.history import History, Step
 from tests.simulation.judge.model import Model, Place, Rules
 from tests.simulation.stage import Manifest, Stage
@@ -41,6 +46,14 @@ class RealStage(Stage):
 
     async def write(self, manifest: Manifest) -> None:
         await self.world.write(manifest)
+        await self._look()
+
+    async def edit(self, manifest: Manifest, by: str = "jo", **fields: Any) -> None:
+        """As a patch: a whole object would also set the defaults, and many fields cannot be changed."""
+        patch = {"metadata": {"annotations": {EDITORS_ANNOTATION: by}}, "spec": fields}
+        resource, name = f"{BY_NAME[manifest['kind']].plural}.lockflight.dev", manifest["metadata"]["name"]
+        arguments = ("patch", resource, name, "-n", self.stack, "--type=merge", "-p", json.dumps(patch))
+        await asyncio.to_thread(self.world._cluster.kubectl, *arguments)
         await self._look()
 
     async def append(self, manifest: Manifest, field: str, entry: Manifest) -> None:

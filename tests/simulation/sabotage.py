@@ -44,6 +44,6 @@ def _without(gate: str, played: Played) -> tuple[int, Finding] | None:
 def source_without(commit: str, folder: Path) -> None:
     """Copy the source to ``folder``, and undo there what a commit did to the operator. Raises CalledProcessError."""
     for name in ("operator", "crds", "charts"):
-        shutil.copytree(PROJECT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__"))
+        shutil.copytree(PROJECT / name, folder / name)
     undo = subprocess.run(["git", "show", "-R", commit, "--", "operator"], cwd=PROJECT, check=True, capture_output=True)
     subprocess.run(["git", "apply", "-C1"], cwd=folder, input=undo.stdout, check=True, capture_output=True)

@@ -373,7 +373,7 @@ class _Author:
         self.pass_uat()
         self.raise_change()
         self.add("decide", change=self.change, person="alice", condition=True)
-        self.pick(self.approve, self.try_to_get_around, self.crash)()
+        self.pick(lambda: self.add("approve", change=self.change, first=1), self.try_to_get_around, self.crash)()
         self.promote()
         self.add("confirm", change=self.change)
         self.let_it_run()
@@ -533,6 +533,30 @@ class _Author:
         self.promote(action=self.pick("", "", "Rollback"))
         self.calm_down()
 
+    def rejected_after_an_attempt(self) -> None:
+        self.prepare()
+        self.break_something("component")
+        self.promote()
+        self.say_no("reject")
+        self.pick(self.edit_rules, lambda: self.add("edit_change", change=self.change))()
+        self.add("approve_rules")
+        self.add("approve", change=self.change)
+        self.go()
+
+    def recreated_change(self) -> None:
+        self.prepare(kind := self.pick("Normal", "Standard"), {"patch": True})
+        self.pick(lambda: self.say_no("reject"), self.go, self.twist)()
+        self.add("delete", kind="ChangeRequest", name=self.change)
+        self.add("change", name=self.change, version=self.version, kind=kind)
+        self.go()
+
+    def reviewed_too_early(self) -> None:
+        self.ship(twists=0, kind="Emergency")
+        self.add("review", change=self.change, accepts=True)
+        self.back_out()
+        self.add("ratify", change=self.change)
+        self.add("delete", kind="Release", name=self.version)
+
     def aborted(self) -> None:
         self.prepare()
         self.promote()
@@ -613,7 +637,7 @@ def _theme(
 
 THEMES = (
     _theme(_Author.refused, standard_changes=True),
-    _theme(_Author.refused, "release", "recreate"),
+    _theme(_Author.refused, "release", "recreate", uat=False),
     _theme(_Author.refused, "scan"),
     _theme(_Author.refused, "reject", "Standard", standard_changes=True),
     _theme(_Author.spoiled),
@@ -659,7 +683,7 @@ THEMES = (
     _theme(_Author.held_after_rollback),
     _theme(_Author.aborted, metrics=True),
     _theme(_Author.refused, "freeze", "edit"),
-    _theme(_Author.refused, "scan", "recreate"),
+    _theme(_Author.refused, "scan", "recreate", uat=False),
     _theme(_Author.short_cut, "taken back", uat=True, soak=False),
     _theme(_Author.lost_hub, "scan"),
     _theme(_Author.lost_hub, "reject"),
@@ -672,6 +696,10 @@ THEMES = (
     _theme(_Author.migration, smoke_test=True, watch=True),
     _theme(_Author.crashing, deployer="ArgoCD"),
     _theme(_Author.crashing, clusters=_REGIONS),
+    _theme(_Author.rejected_after_an_attempt, quorum=1),
+    _theme(_Author.recreated_change, standard_changes=True),
+    _theme(_Author.reviewed_too_early),
+    _theme(_Author.edited_rules, "soak_metrics", uat=True, soak=True),
 )
 _SEQUELS = (
     *(_Author.ship,) * 4,

@@ -219,11 +219,9 @@ def _decided_against(model: Model, promotion: Promotion, now: datetime) -> Itera
         yield Objection(2, "hold on the change", f"{change.name} is on hold", change.held_at)
     if is_back_out(model, promotion, now):
         return
-    standing = standing_approvals(model, promotion, now)
     for no in (each for each in _last_words(change) if each.word == "Rejected"):
-        is_answered = any(each.moment > no.moment for each in standing)
-        if _is_current(model, promotion, no) or not is_answered:
-            yield Objection(2, "rejection", f"{no.name} has rejected {change.name}", no.moment)
+        kind = "rejection" if _is_current(model, promotion, no) else "rejection of an earlier plan"
+        yield Objection(2, kind, f"{no.name} has rejected {change.name}", no.moment)
 
 
 def _failures(model: Model, promotion: Promotion, change: Change) -> Iterator[Objection]:
@@ -271,7 +269,9 @@ def _unmet(model: Model, promotion: Promotion, place: Place, now: datetime) -> I
     )
     if not model.rules_are_approved:
         yield "Rules", "the rules are not approved"
-    if target.changed_by_hand and not change.accepts_drift and promotion.action != "Remove":
+    # Applying again what runs is the way out of drift.
+    restores = {*target.runs.values()} == {promotion.version} or is_back_out(model, promotion, now)
+    if target.changed_by_hand and not (change.accepts_drift or restores or promotion.action == "Remove"):
         yield "Drift", f"somebody has changed {place} by hand"
     is_urgent = change.type == "Emergency" or promotion.action != "Deploy"
     for other in model.executing(PRODUCTION):

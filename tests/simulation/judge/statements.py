@@ -123,6 +123,12 @@ def _rollback_of(model: Model, deployment: Promotion) -> Promotion | None:
     return later[0] if is_back else None
 
 
+def _was_undone(model: Model, deployment: Promotion) -> bool:
+    """Whether any later rollback went back beyond it, even if something else was deployed in between."""
+    later = (each for each in _started(model) if each.first_start.moment > deployment.first_start.moment)
+    return any(each.action == "Rollback" and order(each.version) < order(deployment.version) for each in later)
+
+
 def _started(model: Model) -> list[Promotion]:
     started = [each for each in model.promotions.values() if each.starts and each.environment == PRODUCTION]
     return sorted(started, key=lambda each: each.first_start.moment)
@@ -189,7 +195,7 @@ def _went_wrong(promotion: Promotion) -> bool:
 
 def _is_healthy_success(model: Model, promotion: Promotion) -> bool:
     is_plain = promotion.action == "Deploy" and promotion.change is not None and promotion.change.type != "Emergency"
-    has_stayed = promotion.phase == "Succeeded" and _rollback_of(model, promotion) is None
+    has_stayed = promotion.phase == "Succeeded" and not _was_undone(model, promotion)
     return is_plain and has_stayed and promotion.watch in ("", "Passed")
 
 
@@ -199,7 +205,7 @@ def check_figures(model: Model, figures: Figures) -> None:
     if model.lacks_promotions or not deployments:
         return
     failed = [each for each in deployments if _has_failed(model, each)]
-    doubtful = [each for each in deployments if _went_wrong(each) or _rollback_of(model, each) or each in failed]
+    doubtful = [each for each in deployments if _went_wrong(each) or _was_undone(model, each) or each in failed]
     is_right = figures.deployments == len(deployments) and len(failed) <= figures.failures <= len(doubtful)
     message = f"{len(failed)} of {len(deployments)} deployments have failed, but it has {figures}"
     model.expect(9, "failure rate", is_right, message)
