@@ -20,6 +20,8 @@ from tests.simulation.judge.model import PRODUCTION, UAT
 from tests.simulation.stage import Manifest, Stage
 from tests.workflow.world import ROOT
 
+CLOSE_WITH = {"Order": ("Artifacts",)}
+"""Gates that close whenever another does: a release that has not passed upstream has no tested images."""
 _YEAR = timedelta(days=365)
 
 
@@ -32,8 +34,7 @@ def read_status(stage: Stage) -> set[str]:
         if promotion.environment == PRODUCTION and promotion.phase in ("Waiting", "OnHold", "Rejected"):
             status = stage.status("Promotion", promotion.name)
             closed = {g["name"]: g["message"] for g in status.get("gates", ()) if g["outcome"] in ("Waiting", "Denied")}
-            if len(closed) == 1:
-                closed_alone.update(closed)
+            closed_alone.update(gate for gate in closed if closed.keys() <= {gate, *CLOSE_WITH.get(gate, ())})
             if closed:
                 starts.waits(model, promotion, stage.now())
             if closed and promotion.phase != "Rejected":

@@ -12,6 +12,7 @@ from lockflight.policy.gates import GATES
 from lockflight.policy.terms.verdicts import Outcome, Verdict
 from tests.simulation.history import play
 from tests.simulation.judge.model import Finding
+from tests.simulation.readings import CLOSE_WITH
 from tests.simulation.search import Played
 from tests.simulation.stories import history_of
 
@@ -22,7 +23,9 @@ _STEPS_AFTER = 2
 
 
 def switched_off(gate: str) -> AbstractContextManager[object]:
-    return patch.dict(GATES, {gate: lambda _snapshot, _now: Verdict(Outcome.PASSED, "Passed", "switched off")})
+    """Also switches off the gates that would stand in for it."""
+    passed = Verdict(Outcome.PASSED, "Passed", "switched off")
+    return patch.dict(GATES, dict.fromkeys((gate, *CLOSE_WITH.get(gate, ())), lambda _snapshot, _now: passed))
 
 
 def without_each_gate(played: Sequence[Played]) -> Iterator[tuple[str, int, tuple[int, Finding] | None]]:

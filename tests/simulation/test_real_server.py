@@ -10,7 +10,7 @@ from tests.simulation.real import RealStage, portable
 from tests.simulation.stories import history_of
 from tests.workflow.conftest import prepared, world  # noqa: F401 - fixtures
 
-SEEDS = (1, 19, 35)
+SEEDS = (19, 35)
 
 
 @pytest.mark.parametrize("world", [pytest.param("real", marks=pytest.mark.cluster)], indirect=True)

@@ -551,7 +551,7 @@ def _people(stack: str) -> list[dict[str, Any]]:
         "verbs": ["attest"],
     }
     return [
-        *_bound(stack, "people", rule, "alice", "bob", "carol", "quinn"),
+        *_bound(stack, "people", rule, "alice", "bob", "carol", "erin", "quinn"),
         # Who makes releases says how their tests came out.
         *_bound(stack, "builds", says, "jo"),
     ]
