@@ -66,6 +66,20 @@ CORE = (
     "tests/e2e/test_emergency.py",
     "tests/e2e/test_persons.py",
     "tests/e2e/test_restart.py",
+    # The connector, which turns a ticket into an approval.
+    "tests/contract/test_tickets.py",
+    "tests/ticket_systems/test_bad_input.py",
+    "tests/ticket_systems/test_check.py",
+    "tests/ticket_systems/test_edits.py",
+    "tests/ticket_systems/test_life.py",
+    "tests/ticket_systems/test_real_cluster.py",
+    # Only these run some lines of gates, approvals, or the audit trail.
+    "tests/unit/policy/test_change_life.py",
+    "tests/workflow/test_bursts.py",
+    "tests/workflow/test_canaries.py",
+    "tests/workflow/test_metrics.py",
+    "tests/workflow/test_quarter.py",
+    "tests/workflow/test_waves.py",
 )
 """The slow modules of ``make test-core``, which every change has to pass. The others are left to ``make test-slow``."""
 

@@ -987,6 +987,9 @@ spec:
               inUse:
                 description: True while the promotion runs. It cannot be deleted then.
                 type: boolean
+              irreversible:
+                description: 'true: at the start, its release said that it cannot be rolled back.'
+                type: boolean
               left:
                 description: 'After a failure or an abort that changed the target: what ran there when it ended.'
                 items:

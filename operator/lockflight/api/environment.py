@@ -532,7 +532,10 @@ class TargetStatus(Schema):
     release: ObjectName = Field(description="Name of the running Release.")
     version: ObjectName = Field(description="Version of the Release.")
     digest: Digest = Field(description="Digest of the Release.")
-    plan_digest: Digest = Field(description="Digest of the deployed plan.")
+    plan_digest: Digest = Field(
+        description="Digest of the deployed plan. After a back-out to a deployment whose Promotion was deleted, only "
+        "its first 40 digits are known, and zeros follow."
+    )
     promotion_uid: Uid = Field(alias="promotionUID", description="UID of the Promotion that deployed it.")
     promotion: ObjectName = Field(description="Name of the Promotion that deployed it.")
     state: Annotated[str, Field(max_length=32, description="Phase of that Promotion, Mixed, or PartlyRemoved.")]

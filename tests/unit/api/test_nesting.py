@@ -81,6 +81,6 @@ def test_levels_are_counted_in_objects_and_lists() -> None:
 
 
 def test_pythons_own_parser_gives_up_on_such_an_object() -> None:
-    """It is what Kopf uses, and what the operator ended of."""
+    """It is what Kopf uses. Python 3.11 gives up at 1,000 levels, and newer versions later."""
     with pytest.raises(RecursionError):
-        json.loads(release("deep", nested(1_500)))
+        json.loads(release("deep", nested(200_000)))

@@ -2683,7 +2683,9 @@ spec:
                       maxLength: 253
                       type: string
                     planDigest:
-                      description: Digest of the deployed plan.
+                      description: Digest of the deployed plan. After a back-out to
+                        a deployment whose Promotion was deleted, only its first 40
+                        digits are known, and zeros follow.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string

@@ -894,6 +894,11 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    olderEntries:
+                      description: 'After a restore: how many entries of status.evidence
+                        are older, and do not replace it.'
+                      format: int64
+                      type: integer
                     reason:
                       description: Why it was replaced.
                       maxLength: 1024
@@ -920,7 +925,7 @@ spec:
                 maxItems: 96
                 type: array
               earlierHold:
-                description: 'The hold of a deleted release with this name. It applies
+                description: 'The hold of an earlier release of this version. It applies
                   until spec.hold is first edited: lockflight unhold ends it.'
                 properties:
                   reason:
