@@ -156,3 +156,11 @@ class Rig:
     @property
     def decisions(self):
         return [(each["onBehalfOf"], each["role"], each["decision"]) for each in self.change.get("approvals", ())]
+
+
+async def approved(rig):
+    """The number of a ticket that would let a promotion start."""
+    number = await rig.submitted(promote=False)
+    rig.people.approve(number, "alice")
+    await rig.until(lambda: rig.decisions)
+    return number
