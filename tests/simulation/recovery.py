@@ -92,9 +92,13 @@ class Actions(Events):
         last = places[0].last
         if last is None or last.action != "Deploy" or last.change is None or last.change.strategy != "HelmRollback":
             return
-        version = self.before(last.version)
+        version = last.first_start.replaces
         there = [each for target in places for each in (*target.runs.values(), *target.half_applied.values())]
-        if not version or last.version not in there or not all(version in target.verified for target in places):
+        if (
+            version == last.version
+            or last.version not in there
+            or not all(version in target.verified for target in places)
+        ):
             return
         if any(order(each) > order(version) for target in places for each in target.irreversible):
             return

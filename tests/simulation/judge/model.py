@@ -178,6 +178,8 @@ class Start:
     shown_as_removed: frozenset[str] | None
     """None if nobody was asked about this plan."""
     is_back_out: bool = False
+    replaces: str = ""
+    """The version that was last verified there."""
     tested: set[str] = field(default_factory=set)
     values: list[float] = field(default_factory=list)
     watched: list[float] = field(default_factory=list)

@@ -61,6 +61,7 @@ def started(
         model.debts += [(change, gate) for gate in skipped]
     approvals = {(each.person, each.role) for each in standing}
     promotion.starts[place] = Start(model.moment(), now, model.rules, approvals, shown_as_removed, back_out)
+    promotion.starts[place].replaces = model.targets[place].last_verified
     if change is not None and not any(use is promotion for use in change.uses):
         change.uses.append(promotion)
 
