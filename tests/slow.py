@@ -12,6 +12,7 @@ SLOW = (
     "tests/integration/admission/test_static.py",
     "tests/integration/devcluster/*",
     "tests/integration/runtime/*",
+    "tests/simulation/test_real_server.py",
     # Many runs of Helm or of the command.
     "tests/contract/test_helm.py",
     "tests/integration/adapters/*",
@@ -66,6 +67,8 @@ CORE = (
     "tests/e2e/test_emergency.py",
     "tests/e2e/test_persons.py",
     "tests/e2e/test_restart.py",
+    # Keeps the fakes of the simulation honest.
+    "tests/simulation/test_real_server.py",
     # The connector, which turns a ticket into an approval.
     "tests/contract/test_tickets.py",
     "tests/ticket_systems/test_bad_input.py",

@@ -74,7 +74,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/runbooks/*.md",
         "charts/*/README.md",
     ),
-    "Audit": ("docs/reports.md", "docs/audit.md", "docs/backup.md", "docs/compliance.md"),
+    "Audit": ("docs/invariants.md", "docs/reports.md", "docs/audit.md", "docs/backup.md", "docs/compliance.md"),
     "Security": ("docs/security.md", "docs/threat-model.md", "docs/bad-input.md", "SECURITY.md"),
     "Gates": ("docs/gates/README.md", "docs/gates/*.md"),
     "Kinds": ("docs/kinds/*.md",),
