@@ -33,6 +33,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/metrics.md",
         "docs/try-metrics.md",
         "docs/canaries.md",
+        "docs/way-back.md",
         "docs/deployers.md",
         "docs/deploy-with-argocd.md",
         "docs/deploy-with-flux.md",
