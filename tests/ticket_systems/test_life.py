@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.api.environment import Environment
 from lockflight.policy.changes.unauthorized import Finding
+from lockflight.ports.errors import ConflictError, RefusedError
 from lockflight.workflow.live.unauthorized import record_findings
 from tests.ticket_stand_ins import is_jira
 from tests.ticket_systems.rig import CONTROL, PRODUCTION
@@ -216,3 +217,38 @@ async def test_blackouts_become_freezes_that_no_outage_lifts(rig):
     del rig.people.tables["cmn_schedule_blackout"][schedule["sys_id"]]
     await next_import()
     assert freezes() == []
+
+
+@only_service_now
+async def test_a_decision_is_relayed_once_after_several_conflicts(rig):
+    number = await rig.submitted(promote=False)
+    append, conflicts, attempts = rig.hub.append_approval, [ConflictError("chg-1")] * 4, []
+
+    async def conflicting(change, approval):
+        attempts.append(rig.fake.clock.now())
+        if conflicts:
+            raise conflicts.pop()
+        return await append(change, approval)
+
+    rig.hub.append_approval = conflicting
+    rig.people.approve(number, "alice")
+    await rig.until(lambda: rig.decisions)
+    assert rig.decisions == [ALICE]
+    assert attempts == [attempts[0]] * 5, "without waiting for the next reading"
+
+
+@only_service_now
+async def test_a_decision_that_the_api_server_refuses_is_reported_and_not_repeated_at_once(rig):
+    number = await rig.submitted()
+    attempts = []
+
+    async def refusing(_change, approval):
+        attempts.append(approval)
+        raise RefusedError("denied request: an author cannot approve")
+
+    rig.hub.append_approval = refusing
+    rig.people.approve(number, "alice")
+    await rig.until(lambda: "warning" in rig.record)
+    await rig.run(30)
+    assert "alice@bank.example as cab is refused: an author cannot approve" in rig.record["warning"]["message"]
+    assert (len(attempts), rig.decisions, await rig.fake.running("production")) == (1, [], {})

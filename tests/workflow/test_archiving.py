@@ -12,6 +12,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.policy.audit.archive import (
     LEGAL_HOLD_PREFIX,
     RESTORE_PREFIX,
+    LegalHold,
     link_of,
     read_record,
     record_path,
@@ -511,3 +512,39 @@ async def test_an_operator_without_an_archive_removes_the_condition() -> None:
     await kept.world.restart()
     await kept.world.settle()
     assert await archive_condition(kept) is None
+
+
+async def test_records_that_another_process_has_archived_meanwhile_are_continued() -> None:
+    kept = Kept()
+    late = AuditTrail(kept.world.cluster, kept.world.clock, ROOT, kept.archive)
+    assert await late.began(STACK) is None
+    await kept.seal("p1")
+    await kept.round()
+    kept.trail = late
+    await kept.seal("p2")
+    assert [record.spec.subject.name for record in kept.records] == ["p1", "p2"]
+    kept.whole()
+
+
+async def test_a_legal_hold_that_is_only_in_the_archive_still_applies() -> None:
+    kept, head = Kept(), Head(7, "sha256:" + "a" * 64)
+    facts = {
+        "upTo": {"sequence": head.sequence, "hash": head.hash},
+        "began": "2026-01-01T00:00:00Z",
+        "hold": {"sequence": 5, "text": "case 12"},
+    }
+    subject = AuditSubject(kind="Namespace", namespace=STACK, name=STACK, uid="uid")
+    assert await kept.trail.resume(STACK, head, AuditEntry(AuditAction.IMPORTED, subject, facts=facts))
+    kept.restart()
+    assert (await kept.trail.spans())[STACK].hold == LegalHold(5, "case 12")
+
+
+async def test_an_unreadable_record_of_a_rule_in_the_archive_is_an_error() -> None:
+    kept = Kept()
+    await kept.seal("rule", action=AuditAction.RULES_CHANGED)
+    await kept.round()
+    meta = kept.records[0].metadata
+    await kept.world.cluster.remove("AuditRecord", ROOT, meta.name, meta.uid)
+    kept.archive.contents[record_path(STACK, 1)] = b"damaged"
+    with pytest.raises(UnreachableError):
+        await kept.trail.rule("Promotion", STACK, "rule")

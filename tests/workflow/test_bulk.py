@@ -344,3 +344,19 @@ async def test_receivers_in_a_stack_see_only_their_own_releases(fake: FakeWorld)
         "ledger": [False, True],
         ROOT: [True, True],
     }
+
+
+async def test_the_next_process_records_the_end_of_a_bulk_change(fake: FakeWorld) -> None:
+    await day(fake)
+    await approve(fake, "alice", decision="Rejected")
+    assert whole(fake)["phase"] == "Rejected"
+
+    def recorded() -> list[Any]:
+        return [record for record in fake.cluster.records() if record.spec.stack == ROOT]
+
+    complete = [(record.spec.action, record.spec.key) for record in recorded()]
+    # As if the process had ended between the status and the record.
+    last = recorded()[-1].metadata
+    await fake.cluster.remove("AuditRecord", ROOT, last.name, last.uid)
+    await fake.restart()
+    assert [(record.spec.action, record.spec.key) for record in recorded()] == complete

@@ -149,3 +149,11 @@ def test_an_activity_conflicts_with_changes_of_the_same_applications(
         "one" in others,
         "two" in others,
     ]
+
+
+def test_an_activity_has_no_risk_without_change_control() -> None:
+    made = exercise()
+    assert made.spec.activity is not None
+    uat = policy.activity_plan(made, made.spec.activity, merge_baseline(FIVE[3], None, FIVE), {})
+    assert uat.risk is None
+    assert plan(made).risk is not None

@@ -97,3 +97,14 @@ def test_an_approval_counts_only_if_it_meets_every_condition(
     # What the operator asks about is enough to count.
     asked = {question: rights.may(question) for question in given_.questions()}
     assert given_.count(Rights({q: a for q, a in asked.items() if a is not None}), NOW) == found
+
+
+def test_two_names_that_may_be_one_person_count_once() -> None:
+    def count(*names: str) -> Any:
+        given_ = [approval(name, plan_digest=PLAN) for name in names]
+        return ballot(given_, [RoleCount(role="cab", count=2)], PLAN).count(EVERYBODY, NOW)
+
+    doubtful = count("sam", "sam@bank.example")
+    assert (doubtful.complete, len(doubtful.people)) == (False, 1)
+    assert "may be the same person as sam," in doubtful.ignored[0]
+    assert count("sam@partner.example", "sam@bank.example").complete

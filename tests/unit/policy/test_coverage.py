@@ -5,7 +5,14 @@ from typing import Any
 import pytest
 
 from lockflight.api.release import Release
-from lockflight.policy.approvals.coverage import contributions_to_keep, coverage, describe_versions, describe_work_items
+from lockflight.policy.approvals.coverage import (
+    contributions_to_keep,
+    coverage,
+    coverage_of_target,
+    describe_versions,
+    describe_work_items,
+)
+from tests.unit.policy import builders
 
 
 def release(version: str, **spec: Any) -> Release:
@@ -89,3 +96,13 @@ def test_of_hundreds_of_releases_all_authors_count_and_the_rest_is_cut() -> None
 def test_the_running_release_keeps_only_what_it_lacks() -> None:
     kept = contributions_to_keep(RELEASES["1.2.0+cfg.1"], RELEASES, runs=True, is_in_production=True)
     assert [each.versions for each in kept] == [("1.10.0",), ("1.2.0+cfg.2",)]
+
+
+def test_a_further_attempt_over_another_version_still_covers_what_the_first_one_brought() -> None:
+    releases = by_name(*(builders.release(version) for version in ("2.1.0", "2.2.0", "2.3.1", "2.4.0")))
+    first = coverage("production", releases["payments-2.4.0"], releases, ["2.1.0"])
+    used = builders.change(used_by=(builders.use("first", finished=True),))
+    used = used.with_fields(status=used.status.with_fields(covers=(first,)))
+    covers = coverage_of_target(builders.world(releases_by_name=releases), used)
+    assert covers is not None
+    assert (covers.since, covers.versions) == (("2.1.0", "2.3.1"), ("2.4.0", "2.3.1", "2.2.0"))

@@ -328,3 +328,8 @@ def test_debts_of_a_deleted_release_affect_all_applications() -> None:
 def test_editing_the_change_does_not_remove_debts() -> None:
     assert has_debts_for(owing(debt(REVIEW), environments=["uat"]), "production", "payments", "payments")
     assert overdue_debts(owing(debt(REVIEW, due=-1), environments=["uat"]), NOW)
+
+
+def test_nobody_is_asked_to_ratify_after_a_rejection() -> None:
+    found = owing(debt(RATIFICATION), approvals=(ERIN, approval("alice@example", decision="Rejected")))
+    assert missing_ratifying_roles(found, ratified(found)) == ()

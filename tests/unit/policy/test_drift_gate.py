@@ -14,6 +14,7 @@ from lockflight.policy.live.manifest_comparison import Difference, Drift, drift_
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import PlanProblem, Ref, short_digest
 from tests.unit.policy.builders import change, environment, verdict, world
+from tests.unit.policy.test_gate_freeze import back_out_world
 
 SCALED = Difference(Ref("apps/v1", "Deployment", "payments"), "/spec/replicas", "is 5, promoted was 3", "x")
 DRIFT = drift_of([SCALED], "payments-production", "payments-api:1")
@@ -133,3 +134,10 @@ def test_accepted_drift_is_part_of_the_plan(tier: str, asked: Any, bound: dict[s
     where = environment("here", tier, **({"drift": asked} if asked else {}))
     effective = merge_baseline(where, None, (where,))
     assert drift_rules_in_plan(effective.spec).get("drift", {}) == bound
+
+
+def test_drift_does_not_hold_a_rollback_that_the_original_change_covers() -> None:
+    covered = verdict(reasons.DRIFT, back_out_world(drift=DRIFT))
+    assert (covered.outcome, covered.reason) == (Outcome.PASSED, reasons.BACK_OUT)
+    assert "/spec/replicas is 5" in covered.message
+    assert verdict(reasons.DRIFT, back_out_world(drift=DRIFT, changes=(change(),))).reason == reasons.DRIFT_DETECTED

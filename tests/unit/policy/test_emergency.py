@@ -10,8 +10,11 @@ from hypothesis import strategies as st
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
+from lockflight.api.changerequest import ChangePhase
+from lockflight.api.common import condition
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Outcome, Phase
+from lockflight.policy.changes.emergency import grants_access
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.gates import evaluate_all, evaluate_one
 from lockflight.policy.gates.bypass import SKIPPABLE
@@ -293,3 +296,44 @@ def test_a_denied_emergency_skips_nothing_and_ends() -> None:
     s = at_work(strict(), release=release(evidence=[]), changes=(rejected,))
     assert verdict(reasons.EVIDENCE, s).reason == reasons.EVIDENCE_MISSING
     assert isinstance(decide(s, evaluate_all(s, NOW), NOW), Finish)
+
+
+def test_an_emergency_without_an_incident_is_not_accepted() -> None:
+    found = verdict(reasons.CHANGE_CONTROL, at_work(changes=(emergency(incident=None),)))
+    assert (found.open, found.message) == (False, "change chg-77 has no incident: add spec.incident")
+
+
+def test_an_emergency_is_denied_where_normal_changes_are_not_accepted() -> None:
+    production = environment(changeControl={"emergency": {"approvals": [{"role": "ecab", "count": 1}]}})
+    found = verdict(reasons.CHANGE_CONTROL, at_work(production))
+    assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.CHANGE_TYPE_NOT_ALLOWED)
+    assert "spec.changeControl.normal is not set" in found.message
+
+
+@pytest.mark.parametrize(
+    ("state", "granted"),
+    [
+        ({}, True),
+        ({"phase": ChangePhase.CLOSED}, False),
+        ({"phase": ChangePhase.ON_HOLD}, False),
+        ({"hold": {"reason": "wait"}}, False),
+    ],
+)
+def test_access_ends_when_the_emergency_ends_or_is_held(state: dict[str, Any], granted: bool) -> None:
+    subjects = [{"kind": "Group", "name": "on-call"}]
+    made = emergency(
+        access=[{"environment": "production", "level": "View", "subjects": subjects, "duration": "1h"}], **state
+    )
+    approved = condition(reasons.APPROVED, True, "Approved", "", generation=1, now=NOW)
+    made = made.with_fields(status=made.status.with_fields(conditions=(approved,)))
+    assert grants_access(made, "production", NOW) is granted
+
+
+def test_where_any_upstream_is_enough_an_emergency_owes_only_the_shortest_way() -> None:
+    control = lenient().spec.dump()["changeControl"]
+    production = environment(changeControl=control, promotesFrom=["uat", "system-test"], require="Any")
+    unsigned = release(passed=(passage("system-test", signed_off_at=None),))
+    found = verdict(reasons.ORDER, at_work(production, release=unsigned))
+    assert (found.outcome, found.reason) == (Outcome.PASSED, reasons.BYPASSED)
+    assert [(owed.gate, owed.upstream) for owed in found.skipped_gates] == [(Bypass.SIGN_OFFS, "system-test")]
+    assert not verdict(reasons.ORDER, at_work(production, release=release(passed=()))).open

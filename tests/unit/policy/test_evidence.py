@@ -10,7 +10,12 @@ from lockflight.api.common import CREATOR_GROUPS_ANNOTATION
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Action, Outcome
 from lockflight.api.release import Release
-from lockflight.policy.approvals.evidence import pull_request_objection, questions
+from lockflight.policy.approvals.evidence import (
+    attestations_to_verify,
+    evidence_failed_by,
+    pull_request_objection,
+    questions,
+)
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.rights import Question, Rights
 from lockflight.policy.terms.verdicts import Verdict
@@ -239,3 +244,28 @@ def test_rollbacks_need_no_evidence() -> None:
     s = world(environment=TESTED, release=attested())
     back = s.promotion.model_copy(update={"spec": s.promotion.spec.model_copy(update={"action": Action.ROLLBACK})})
     assert verdict(reasons.EVIDENCE, replace(s, promotion=back)).outcome is Outcome.NOT_APPLICABLE
+
+
+def test_only_signatures_of_current_passes_of_required_evidence_are_verified() -> None:
+    key = {"name": "ci", "pem": "-----BEGIN PUBLIC KEY-----\nAAAA\n-----END PUBLIC KEY-----\n"}
+    trusting = environment(entry={"evidence": [KIND], "trust": {"keys": [key]}})
+    made = attested(
+        word(attestation="replaced"),
+        word(attestation="current"),
+        word(by="unsigned"),
+        word("Failed", "nightly", attestation="failed"),
+        word(type="load-tests", attestation="not required"),
+    )
+    assert list(attestations_to_verify(made, trusting.spec)) == ["current"]
+    assert list(attestations_to_verify(made, TESTED.spec)) == []
+
+
+def test_a_failure_in_the_spec_cannot_be_replaced() -> None:
+    made = attested(word(reason="flaky"), evidence=[{"type": KIND, "result": "Failed"}])
+    assert (evidence_failed_by(made, KIND), evidence_failed_by(made, "unit-tests")) == ("spec.evidence", "")
+
+
+def test_a_review_by_a_program_is_no_review() -> None:
+    robot = "system:serviceaccount:ci:robot"
+    assert pull_request_objection(word(reviewers=[robot]), release()) == f"names no person as a reviewer, only {robot}"
+    assert pull_request_objection(word(reviewers=[robot, "rob@example"]), release()) is None

@@ -6,9 +6,9 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.evidence import EvidenceWord
-from lockflight.api.promotion import Attestation
-from lockflight.policy.approvals.failures import deciding_result
-from tests.unit.policy.builders import digest, environment
+from lockflight.api.promotion import Attestation, Promotion, VerificationStatus
+from lockflight.policy.approvals.failures import deciding_result, earlier_failure
+from tests.unit.policy.builders import NOW, digest, environment, hours, promotion
 from tests.unit.policy.test_evidence import CLAIM, KIND, judged, word
 
 FAILED = word("Failed", url="https://ci.example/7")
@@ -72,3 +72,17 @@ def test_a_failed_step_or_verification_is_replaced_only_by_its_author_with_a_rea
     deciding = deciding_result(entries)
     assert deciding is not None
     assert deciding.result == decided
+
+
+def test_a_failed_verification_of_an_earlier_attempt_stands_until_it_has_passed() -> None:
+    def attempt(name: str, result: str, hours_ago: int) -> Promotion:
+        made = promotion(name, started=NOW - hours(9))
+        verification = VerificationStatus(name="smoke", state=result, finished_at=NOW - hours(hours_ago))
+        entry = Attestation.model_validate({"role": "ops", "verification": "smoke", "by": "sue", "result": result})
+        return made.with_fields(status=made.status.with_fields(verification=(verification,), attestations=(entry,)))
+
+    current, failed = promotion(started=NOW), attempt("failed", "Failed", 2)
+    standing = earlier_failure(current, "smoke", [failed, attempt("before", "Passed", 3)])
+    assert standing is not None
+    assert (standing.promotion, standing.by) == ("failed", "sue")
+    assert earlier_failure(current, "smoke", [failed, attempt("since", "Passed", 1)]) is None

@@ -9,6 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Submission
 from lockflight.api.changerequest import Approval, ChangePhase
 from lockflight.api.promotion import Outcome
+from lockflight.policy.changes.lifecycle import APPROVE, DecisionRequest
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem
 from tests.unit.policy.builders import (
     FIVE,
@@ -378,3 +379,26 @@ def test_a_rollback_with_an_approved_change_of_its_own_passes() -> None:
     own = change("chg-2", release_name="payments-2.3.1")
     found = verdict(reasons.CHANGE_CONTROL, back_out_world(changes=(own,)))
     assert (found.outcome, found.reason) == (Outcome.PASSED, reasons.PASSED)
+
+
+def test_a_change_that_is_being_deleted_permits_nothing() -> None:
+    deleted = change().with_fields(metadata=change().metadata.with_fields(deletion_timestamp=NOW))
+    found = verdict(reasons.CHANGE_CONTROL, world(changes=(deleted,)))
+    assert (found.outcome, found.reason) == (Outcome.DENIED, reasons.CHANGE_ENDED)
+
+
+def test_approvals_are_not_enough_while_the_risk_is_unknown() -> None:
+    found = verdict(reasons.CHANGE_CONTROL, world(running_footprints=PlanProblem("CannotEvaluate", "no answer")))
+    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.PLAN_MISSING)
+
+
+def test_the_ticket_gate_is_closed_without_a_change() -> None:
+    control = {"normal": {"approvals": [{"role": "cab", "count": 2}]}, "changeSystemRef": {"name": "itsm"}}
+    found = verdict(reasons.TICKET, world(environment=environment(changeControl=control), changes=()))
+    assert (found.outcome, found.reason) == (Outcome.WAITING, reasons.NO_MATCHING_CHANGE)
+
+
+def test_a_program_is_not_asked_to_approve() -> None:
+    request = DecisionRequest("cab", APPROVE, 1, {}, frozenset())
+    assert request.excludes(ROBOT)
+    assert request.excludes("alice@example") is None

@@ -214,3 +214,10 @@ def test_a_schedule_is_shown_in_the_time_zone_of_the_calendar() -> None:
     found = verdict(reasons.CHANGE_WINDOW, asked("Normal", EVENING, schedule=schedule), at("01T10:00"))
     start, end = "2026-12-01 13:00 CET (2026-12-01 12:00Z)", "2026-12-01 15:00 CET (2026-12-01 14:00Z)"
     assert found.message == f"change chg-1042 is scheduled from {start} to {end}"
+
+
+def test_the_gate_stays_closed_after_the_last_change_window() -> None:
+    window = {"name": "night", "rrule": "FREQ=DAILY;BYHOUR=2;UNTIL=20261120T000000", "duration": "1h"}
+    found = verdict(reasons.CHANGE_WINDOW, world(calendar=calendar(changeWindows=[{**window, "types": ["Normal"]}])))
+    assert (found.open, found.reason) == (False, reasons.WINDOW_CLOSED)
+    assert "never open again" in found.message

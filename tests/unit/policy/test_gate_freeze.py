@@ -8,7 +8,9 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase
 from lockflight.api.promotion import Outcome, Phase, Promotion
-from lockflight.policy.changes.override import aborting_freeze, freeze_permits, overridden_freezes
+from lockflight.policy.changes import authorization
+from lockflight.policy.changes.override import aborting_freeze, change_is_exempt, freeze_permits, overridden_freezes
+from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import HelmStatus
 from tests.unit.policy.builders import (
@@ -18,9 +20,11 @@ from tests.unit.policy.builders import (
     STACK,
     approval,
     change,
+    emergency,
     environment,
     freeze,
     hours,
+    lenient,
     passage,
     promotion,
     release,
@@ -375,3 +379,18 @@ def test_a_schedule_has_no_effect_without_change_control() -> None:
 
 def test_without_a_change_the_window_is_closed() -> None:
     assert verdict(reasons.CHANGE_WINDOW, world(changes=())).outcome is Outcome.WAITING
+
+
+def test_the_authorization_names_a_freeze_that_exempts_the_change() -> None:
+    s = world(freezes=(freeze(exempt={"changeTypes": ["Normal"]}),))
+    (passed,) = authorization.authorization(s, evaluate_all(s, NOW), NOW).freezes
+    assert passed.freeze.endswith("year-end")
+    assert not passed.overridden_by
+
+
+@pytest.mark.parametrize(("where", "exempt"), [(lenient(), True), (FIVE[4], False), (FIVE[3], False)])
+def test_a_type_of_change_is_exempt_only_where_it_is_accepted(where: Any, exempt: bool) -> None:
+    effective, sparing = world(environment=where).effective, freeze(exempt={"changeTypes": ["Emergency"]})
+    assert effective is not None
+    assert change_is_exempt(emergency(), effective, sparing) is exempt
+    assert not change_is_exempt(change(), effective, sparing)

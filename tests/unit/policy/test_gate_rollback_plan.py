@@ -1,13 +1,16 @@
 """Gate RollbackPlan: the change says how to roll back, and this is possible."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import RollbackPlan, Strategy
-from lockflight.api.promotion import Outcome, Promotion
+from lockflight.api.promotion import Outcome, Promotion, WaveStatus
 from lockflight.policy.environments.revisions import rollback_revisions
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from tests.unit.policy.builders import (
     BEFORE,
@@ -15,6 +18,7 @@ from tests.unit.policy.builders import (
     NOW,
     change,
     component,
+    digest,
     passage,
     planned,
     promotion,
@@ -156,3 +160,29 @@ def test_a_verification_in_another_environment_does_not_count() -> None:
     elsewhere = release("2.3.1", passed=(passage("uat", "payments-2.3.1"),))
     s = world(releases_by_name={"payments-2.3.1": elsewhere}, revisions=(revision(promotion_uid="uid-pruned"),))
     assert rollback_revisions(s) == {"payments-app": 0}
+
+
+@pytest.mark.parametrize("verified_everywhere", [True, False])
+def test_the_direct_way_back_passes_over_a_release_that_missed_a_cluster(verified_everywhere: bool) -> None:
+    between = release("2.3.5", passed=[passage("production", "payments-2.3.5")] if verified_everywhere else [])
+    partial = promotion("payments-2.3.5-production", release_name="payments-2.3.5", started=NOW, verified=NOW)
+    waves = (
+        WaveStatus(cluster="east", state="Deployed", plan_digest=digest("east"), verified_at=NOW),
+        WaveStatus(cluster="west", state="NotStarted", plan_digest=digest("west")),
+    )
+    partial = partial.with_fields(status=partial.status.with_fields(waves=waves))
+    s = back_out_world()
+    s = replace(
+        s,
+        other_promotions=(*s.other_promotions, partial),
+        releases_by_name={**s.releases_by_name, between.metadata.name: between},
+        revisions=(s.revisions[0], revision(2, "2.3.5", status=HelmStatus.SUPERSEDED), revision(3, "2.4.0")),
+    )
+    assert way_back(TargetHistory.of(s), BEFORE).is_direct is not verified_everywhere
+
+
+def test_a_version_label_that_cannot_be_read_does_not_close_the_way_back() -> None:
+    s = back_out_world()
+    s = replace(s, revisions=(s.revisions[0], replace(s.revisions[1], version="latest")))
+    way = way_back(TargetHistory.of(s), BEFORE)
+    assert (way.is_direct, way.obstacle) == (True, None)

@@ -12,7 +12,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import condition
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.release import Passage, Release
-from lockflight.policy.changes.hotfix import contains_hotfix, counts_as_hotfix, hotfix_origin, hotfix_status
+from lockflight.policy.changes.hotfix import contains_hotfix, counts_as_hotfix, hotfix_origin, hotfix_status, wrong_base
 from lockflight.policy.environments.queue import superseded_by
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
@@ -432,3 +432,15 @@ def test_only_a_confirmed_hotfix_skips_environments(
         wanted |= {"uat"} if where == "production" else set()
     open_ = next(v.verdict.open for v in evaluate_all(s, NOW) if v.gate == reasons.ORDER)
     assert open_ is (wanted <= been)
+
+
+def test_a_hotfix_needs_a_base() -> None:
+    assert wrong_base(entering(release=release("2.3.2"))) == "spec.basedOn is missing"
+
+
+def test_a_hotfix_skips_an_environment_once_although_two_ways_lead_to_it() -> None:
+    uat = environment("uat", "UAT", promotesFrom=["system-test", "integration"])
+    s = entering(environment=uat, stack_environments=(*FIVE[:3], uat, FIVE[4]))
+    found = verdict(reasons.ORDER, s)
+    assert found.open
+    assert "skipped system-test, integration as a hotfix" in found.message

@@ -14,7 +14,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.policy.changes.automatic import automatic_promotions, promotion_name
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.targets import target_statuses
-from lockflight.policy.upstream import updated_passages
+from lockflight.policy.upstream import updated_passages, withdrawn_results
 from tests.unit.policy.builders import (
     FIVE,
     IMAGE,
@@ -356,3 +356,15 @@ def test_each_release_is_tried_once_and_versions_only_increase(
     assert len(tried) == len(set(tried))
     reached = [v for v in tried if v in proofs]
     assert reached == sorted(reached)
+
+
+def test_a_withdrawal_is_reported_once_although_two_ways_lead_to_it() -> None:
+    effective = {each.metadata.name: merge_baseline(each, None, FIVE) for each in FIVE}
+    proofs = {"system-test": passage("system-test", withdrawn="by sue")}
+    found = withdrawn_results(release(), ["uat", "system-test"], effective, proofs)
+    assert [name for name, _ in found] == ["system-test"]
+
+
+def test_a_promotion_without_a_release_digest_proves_nothing() -> None:
+    made = ran(30)
+    assert fold(made.with_fields(status=made.status.with_fields(release_digest=None))) == ()

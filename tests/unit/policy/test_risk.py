@@ -11,6 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import DeclaredRisk, Observed
 from lockflight.api.common import RiskLevel, Tier
 from lockflight.api.promotion import Action, Outcome, Phase
+from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.changes.risk import (
     Facts,
     change_base,
@@ -248,3 +249,10 @@ def test_the_own_deployment_of_a_change_does_not_void_its_approvals() -> None:
     made = seen(change_base(change().status.plans, {}), "Low")
     used = made.model_copy(update={"status": made.status.model_copy(update={"used_by": (use("uid-earlier"),)})})
     assert verdict(reasons.CHANGE_CONTROL, world(changes=(used,))).outcome is Outcome.PASSED
+
+
+def test_a_change_of_immutable_fields_is_at_least_a_medium_risk() -> None:
+    replaced = ImmutableChange.model_validate({"object": "Deployment/app", "replacement": "Allowed"})
+    risk = compute_risk(facts(immutable=(replaced,)))
+    assert risk.level is RiskLevel.MEDIUM
+    assert "+3 immutable fields change: Deployment app" in risk.reasons

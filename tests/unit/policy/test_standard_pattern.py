@@ -237,3 +237,20 @@ def test_a_pattern_pointer_covers_its_children_only() -> None:
     assert covers("/image", "/image")
     assert covers("/image", "/image/tag")
     assert not covers("/image", "/imagePullSecrets")
+
+
+def test_a_rejected_standard_change_permits_nothing() -> None:
+    rejection = APPROVED.status.approvals[0].with_fields(by="carol@example", decision="Rejected")
+    status = APPROVED.status.with_fields(approvals=(*APPROVED.status.approvals, rejection))
+    found = verdict(reasons.STANDARD_PATTERN, patch_world(standard_change=APPROVED.with_fields(status=status)))
+    assert (found.open, found.reason) == (False, reasons.CATALOG_REJECTED)
+
+
+def test_another_target_a_failed_watch_and_an_unknown_difference_exceed_the_pattern() -> None:
+    target = PatternTarget("uat", "ledger", "no answer", RiskLevel.LOW, unhealthy=True)
+    assert exceeding(APPROVED.spec.pattern, target) == (
+        "application ledger (allowed: payments)",
+        "environment uat (allowed: production)",
+        "a release that failed its watch period in uat",
+        "no answer",
+    )

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
-from lockflight.policy.audit.chain import AuditEntry, verify_records
+from lockflight.policy.audit.chain import AuditEntry, Head, head_of, verify_records
 from lockflight.ports.errors import UnreachableError
 from lockflight.workflow.audit.trail import AuditTrail
 from tests.fakes import FakeClock, FakeCluster
@@ -92,3 +92,32 @@ async def test_a_chain_with_an_unreadable_record_is_not_continued(cluster: FakeC
     cluster.break_raw({**raw, "spec": {**raw["spec"], "action": "Nonsense"}})
     with pytest.raises(UnreachableError, match="is unreadable"):
         await trail(cluster).seal("payments", entry("p2"))
+
+
+async def test_a_chain_is_not_resumed_at_a_head_that_it_has_reached(cluster: FakeCluster) -> None:
+    mine = trail(cluster)
+    await mine.seal("payments", entry("p1"))
+    assert not await mine.resume("payments", head_of(cluster.records()[0].spec), entry("import"))
+    assert subjects(cluster) == ["p1"]
+
+
+async def test_no_other_entry_follows_a_head_that_could_not_be_resumed(cluster: FakeCluster) -> None:
+    mine = trail(cluster)
+    await mine.seal("payments", entry("p1"))
+    cluster.problems.append(UnreachableError("no answer"))
+    with pytest.raises(UnreachableError):
+        await mine.resume("payments", Head(7, "sha256:" + "a" * 64), entry("import"))
+    await mine.seal("payments", entry("p2"))
+    assert [one.spec.sequence for one in cluster.records()] == [1, 2]
+    assert verify_records("payments", cluster.records()) == ()
+
+
+async def test_the_position_of_a_record_that_was_just_deleted_is_not_passed_over(
+    cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def exists_already(_: object) -> None:
+        return None
+
+    monkeypatch.setattr(cluster, "create", exists_already)
+    with pytest.raises(UnreachableError, match="payments-0000000001 was deleted"):
+        await trail(cluster).seal("payments", entry("p1"))
