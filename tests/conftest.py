@@ -114,6 +114,8 @@ def _group(item: pytest.Item) -> str:
     if item.get_closest_marker("own_cluster"):
         return _own_clusters[_module(item)]
     marker = item.get_closest_marker("cluster")
+    if marker is not None and marker.kwargs.get("apart"):
+        return f"{item.path.stem}.{item.name}"
     if marker is None or marker.kwargs.get("own") or _joined_by_workers(item):
         return _module(item)
     return f"the cluster of {_definitions(item)[-1].baseid}"
@@ -148,10 +150,10 @@ def _turn(item: pytest.Item) -> int:
     if marker is None:
         return 4 if item.path.name in _SLOW_WITHOUT_CLUSTER else 5
     if marker.kwargs.get("own"):
-        return 2
+        return 0
     if _joined_by_workers(item):
         return 3
-    return 0 if item.get_closest_marker("own_cluster") else 1
+    return 1 if item.get_closest_marker("own_cluster") else 2
 
 
 @pytest.hookimpl(wrapper=True)

@@ -19,7 +19,7 @@ from tests.e2e.operators import PEOPLE, Operator
 from tests.e2e.stack import Stack, eventually
 from tests.e2e.targets import Target
 
-pytestmark = [pytest.mark.cluster(own=True), pytest.mark.embedded]
+pytestmark = [pytest.mark.cluster(own=True, apart=True), pytest.mark.embedded]
 
 PETRA = [{"kind": "User", "name": "petra"}]
 VALUES = {
