@@ -95,17 +95,19 @@ def _descendants(pid: int) -> list[int]:
 class Strike:
     """A fault at the ``at``-th write request (from 1) in a stack, counted from ``arm``."""
 
-    def __init__(self, stack: str, at: int, fate: Fate) -> None:
-        """Helm's own requests are left out, unless the operator is to be killed at this point.
+    def __init__(self, stack: str, at: int, fate: Fate, *, every: int | None = None) -> None:
+        """``every``: the fault occurs again after so many requests, up to the end.
 
-        If one of them fails, the deployment fails, as it does with plain Helm.
+        Helm's own requests are left out, unless the operator is to be killed at this point. If one of them fails, the
+        deployment fails, as it does with plain Helm.
         """
-        self._stack, self._at, self._fate = stack.encode(), at, fate
-        self._kills = fate.startswith("hold")
+        self._stack, self._at, self._fate, self._every = stack.encode(), at, fate, every
+        self._kills = fate == "hold"
         self._lock = threading.Lock()
         self._armed = False
         self.count = 0
-        self.struck: Change | None = None
+        self.struck: dict[int, Change] = {}
+        """The requests that had the fault, by their number."""
 
     def arm(self) -> None:
         """Count from now on, beginning with 1."""
@@ -117,13 +119,14 @@ class Strike:
         with self._lock:
             if not self._armed or (change.by_helm and not self._kills) or not change.mentions(self._stack):
                 return "pass"
-            if self.struck is not None:
+            if self.struck and self._kills:
                 # A killed operator sends nothing else.
-                return "hold before" if self._kills else "pass"
+                return "hold"
             self.count += 1
             if self.count != self._at:
                 return "pass"
-            self.struck = change
+            self.struck[self.count] = change
+            self._at += self._every or 0
             return self._fate
 
 

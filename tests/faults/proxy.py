@@ -20,9 +20,8 @@ from yarl import URL
 
 from lockflight.devcluster.pki import Authority
 
-Fate = Literal["pass", "refuse", "lose", "hold before", "hold after"]
-"""The effect on a request: it is refused, its answer is lost, or the operator waits for the answer until it is killed.
-Then the request was either not forwarded, or forwarded."""
+Fate = Literal["pass", "refuse", "lose", "hold"]
+"""The effect on a request: it is refused, its answer is lost, or it is not forwarded until the operator is killed."""
 
 _CHANGES = frozenset({"POST", "PUT", "PATCH", "DELETE"})
 _NO_CHANGE = re.compile(r"/(leases|events|subjectaccessreviews|selfsubjectaccessreviews|tokenreviews)(/|$)")
@@ -155,7 +154,7 @@ class Proxy:
             fate = self.weather.fate(change)
         if fate == "refuse":
             return _refusal(self.weather.status)
-        if fate == "hold before":
+        if fate == "hold":
             await _given_up(request)
             return _hang_up(request)
         headers = {key: value for key, value in request.headers.items() if key.lower() not in _HOP_BY_HOP}
@@ -178,8 +177,6 @@ class Proxy:
         except aiohttp.ClientError:
             # The API server is down: the operator sees what it would see without a proxy.
             return _hang_up(request)
-        if fate == "hold after":
-            await _given_up(request)
         return _hang_up(request)
 
     async def _first_answer(self, request: Any, answer: aiohttp.ClientResponse) -> web.StreamResponse:

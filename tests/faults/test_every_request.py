@@ -19,6 +19,8 @@ from tests.workflow.scenarios import SCENARIOS, Scenario, repeated_revisions
 
 TOGETHER = 16
 """The largest number of stacks in which a scenario runs at the same time, each with the fault at another request."""
+SPACING = 5
+"""Where the operator survives a fault, the same stack has the next one so many requests later."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,85 +30,86 @@ class Undisturbed:
     created: int
     """The number of objects that people create. The faults occur after the last one."""
     end: Mapping[str, Any]
-    requests: Mapping[bool, int]
-    """The number of write requests after the last object was created; False: without those of Helm."""
+    requests: int
+    """The number of write requests after the last object was created."""
 
 
 _known: dict[Scenario, Undisturbed] = {}
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda s: s.__name__)
-@pytest.mark.parametrize("fate", ["hold before", "hold after"], ids=["before", "after"])
 async def test_the_operator_dies_at_every_request(
-    operator: Operator, scenario: Scenario, fate: Fate, folder: Path, table: Table
+    operator: Operator, scenario: Scenario, folder: Path, table: Table
 ) -> None:
     """Each stack reaches another request, which is held. Then the operator is killed once, for all of them.
 
     Until then, nothing else is changed in such a stack, so that its state is the same as if it had been the only one.
+    Dying after a request leaves the same state as dying before the next one.
     """
-    await at_every_request(operator, scenario, folder, table, f"killed {fate.removeprefix('hold ')}", fate)
-
-
-@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda s: s.__name__)
-@pytest.mark.parametrize("status", [0, 409, 429, 500, 503])
-async def test_every_request_of_the_operator_fails_once(
-    operator: Operator, scenario: Scenario, status: int, folder: Path, table: Table
-) -> None:
-    """Status 0: the request succeeds, but its answer is lost."""
-    if status:
-        await at_every_request(operator, scenario, folder, table, f"status {status}", "refuse", status)
-    else:
-        await at_every_request(operator, scenario, folder, table, "lost answer", "lose")
-
-
-async def at_every_request(
-    operator: Operator, scenario: Scenario, folder: Path, table: Table, fault: str, fate: Fate, status: int = 503
-) -> None:
-    """Repeat a scenario until each of its requests has had the fault."""
-    if scenario not in _known:
-        _known[scenario] = await _undisturbed(operator, scenario, folder / "undisturbed")
-    kills = fate.startswith("hold")
-    expected = _known[scenario].requests[kills]
+    expected = (await _undisturbed(operator, scenario, folder)).requests
     problems: list[str] = []
     points = 0
     while True:
         # At least one more than expected, to see that there is no other request.
         size = min(TOGETHER, max(expected + 1 - points, 1))
-        worlds = [ClusterWorld(operator, folder) for _ in range(size)]
-        strikes = [Strike(world.stack, points + number, fate) for number, world in enumerate(worlds, 1)]
-        operator.proxy.weather = Weather(fate=partial(_first_fate, strikes), status=status)
-        await asyncio.gather(*(_until_struck(scenario, *each) for each in zip(worlds, strikes, strict=True)))
-        if kills:
-            await asyncio.to_thread(operator.kill)
-            operator.proxy.weather = CALM
-            await asyncio.to_thread(operator.come_back)
-        found = await asyncio.gather(*(_problems(scenario, *each) for each in zip(worlds, strikes, strict=True)))
-        problems += [f"{fault} request {points + n}, {each}" for n, rows in enumerate(found, 1) for each in rows]
-        operator.proxy.weather = CALM
-        struck = sum(strike.struck is not None for strike in strikes)
-        points += struck
+        struck, found = await _in_stacks(operator, scenario, folder, range(points + 1, points + 1 + size), "hold")
+        points, problems = points + struck, problems + found
         if struck < size:
             break
-    table.add(f"{scenario.__name__}: {fault}", points, len(problems))
+    _report(table, f"{scenario.__name__}: killed", points, problems)
+
+
+@pytest.mark.parametrize("status", [0, 409, 429, 500, 503])
+@pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda s: s.__name__)
+async def test_every_request_of_the_operator_fails(
+    operator: Operator, scenario: Scenario, status: int, folder: Path, table: Table
+) -> None:
+    """Every fifth request fails, and each of five stacks begins with another. Status 0: only the answer is lost."""
+    await _undisturbed(operator, scenario, folder)
+    fate: Fate = "refuse" if status else "lose"
+    points, problems = await _in_stacks(operator, scenario, folder, range(1, SPACING + 1), fate, status)
+    _report(table, f"{scenario.__name__}: {f'status {status}' if status else 'lost answer'}", points, problems)
+
+
+def _report(table: Table, fault: str, points: int, problems: Sequence[str]) -> None:
+    table.add(fault, points, len(problems))
     assert points, "no request was found"
     assert not problems, "\n".join(problems)
 
 
-async def _undisturbed(operator: Operator, scenario: Scenario, folder: Path) -> Undisturbed:
-    world = ClusterWorld(operator, folder)
-    counts = {kills: Strike(world.stack, 0, "hold before" if kills else "lose") for kills in (True, False)}
-
-    def count_again(_: int) -> None:
-        for count in counts.values():
-            count.arm()
-
-    world.before_creating = count_again
-    operator.proxy.weather = Weather(fate=partial(_first_fate, tuple(counts.values())))
-    await scenario(world)
-    end = await world.undisturbed_end()
+async def _in_stacks(
+    operator: Operator, scenario: Scenario, folder: Path, first_faults: range, fate: Fate, status: int = 503
+) -> tuple[int, list[str]]:
+    """Run the scenario in one stack for each request number. Returns the number of faults, and what ended wrong."""
+    kills = fate == "hold"
+    worlds = [ClusterWorld(operator, folder) for _ in first_faults]
+    strikes = [
+        Strike(world.stack, number, fate, every=None if kills else SPACING)
+        for world, number in zip(worlds, first_faults, strict=True)
+    ]
+    operator.proxy.weather = Weather(fate=partial(_first_fate, strikes), status=status)
+    await asyncio.gather(*(_until_struck(scenario, *each) for each in zip(worlds, strikes, strict=True)))
+    if kills:
+        await asyncio.to_thread(operator.kill)
+        operator.proxy.weather = CALM
+        await asyncio.to_thread(operator.come_back)
+    found = await asyncio.gather(*(_problems(scenario, *each) for each in zip(worlds, strikes, strict=True)))
     operator.proxy.weather = CALM
-    world.remove()
-    return Undisturbed(world.created, end, {kills: count.count for kills, count in counts.items()})
+    return sum(len(strike.struck) for strike in strikes), [problem for problems in found for problem in problems]
+
+
+async def _undisturbed(operator: Operator, scenario: Scenario, folder: Path) -> Undisturbed:
+    if scenario not in _known:
+        world = ClusterWorld(operator, folder / "undisturbed")
+        counter = Strike(world.stack, 0, "hold")
+        world.before_creating = lambda _: counter.arm()
+        operator.proxy.weather = Weather(fate=counter)
+        await scenario(world)
+        end = await world.undisturbed_end()
+        operator.proxy.weather = CALM
+        world.remove()
+        _known[scenario] = Undisturbed(world.created, end, counter.count)
+    return _known[scenario]
 
 
 def _first_fate(strikes: Sequence[Strike], change: Change) -> Fate:
@@ -124,9 +127,9 @@ async def _until_struck(scenario: Scenario, world: ClusterWorld, strike: Strike)
     world.before_creating = arm
     await scenario(world)
     ended = asyncio.create_task(world.ends(known.end))
-    while strike.struck is None and not ended.done():
+    while not strike.struck and not ended.done():
         await asyncio.wait({ended}, timeout=0.2)
-    if strike.struck is None:
+    if not strike.struck:
         await world.settle()
     ended.cancel()
 
@@ -136,7 +139,8 @@ async def _problems(scenario: Scenario, world: ClusterWorld, strike: Strike) -> 
     wanted = _known[scenario].end
     found = await asyncio.to_thread(problems_of, world, await world.ends(wanted), wanted)
     await asyncio.to_thread(world.remove)
-    return [f"{strike.struck} in {world.stack}: {each}" for each in found]
+    faults = ", ".join(f"{number} ({change})" for number, change in strike.struck.items())
+    return [f"{world.stack}, with faults at requests {faults}: {each}" for each in found]
 
 
 def problems_of(world: ClusterWorld, state: Mapping[str, Any], wanted: Mapping[str, Any]) -> list[str]:
