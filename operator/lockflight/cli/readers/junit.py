@@ -19,13 +19,14 @@ _SKIPS: Final = frozenset({"skipped", "skip", "ignored", "disabled", "pending"})
 
 _PASSED: Final = frozenset(
     {"", "run", "completed", "pass", "passed", "ok", "success", "successful", "succeeded", "flaky", "warning"}
+    | {"true"}
 )
 _SKIPPED: Final = _SKIPS | {"notrun", "notexecuted", "suppressed", "filtered", "untested", "todo", "inconclusive"}
 _FAILED: Final = frozenset(
     {"fail", "failed", "failure", "error", "errored", "hookerror", "broken", "undefined", "crashed", "panicked"}
-    | {"aborted", "interrupted", "canceled", "cancelled", "killed", "incomplete", "timeout", "timedout"}
+    | {"aborted", "interrupted", "canceled", "cancelled", "killed", "incomplete", "timeout", "timedout", "false"}
 )
-"""Values of the attributes status and result, in lower case and without separators."""
+"""Values of the attributes status and result, in lower case and without separators. Gatling writes true and false."""
 
 _CTEST_FAILURES: Final = (
     "Unable to find executable",
