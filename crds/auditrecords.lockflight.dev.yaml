@@ -94,6 +94,7 @@ spec:
                 - TicketUpdated
                 - Measured
                 - EvidenceFailed
+                - ReleaseRejected
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -102,15 +102,21 @@ class Actions(Events):
             return
         if any(order(each) > order(version) for target in places for each in target.irreversible):
             return
-        if self._release(version) is None:
-            await self._do(self.recreate_release(version))
+        lost = {each.version for each in model.promotions.values() if each.is_lost}
+        if version in lost:
+            # Records from after the backup prove nothing (ADR 0229), so people go back further.
+            proven = set.intersection(*({*target.verified} for target in places)) - lost
+            version = max((each for each in proven if order(each) < order(version)), key=order, default="")
+            if not version or any(order(each) > order(version) for target in places for each in target.irreversible):
+                return
+        for needed in sorted({version, *lost}):
+            if self._release(needed) is None:
+                await self._do(self.recreate_release(needed))
         await self._do(self.change("chg-back", version, strategy="Manual"))
         await self._do(self.promote("back", version, "chg-back", action="Rollback"))
         await self._follow_messages("back", "chg-back")
         is_back = all({*target.runs.values()} == {version} for target in places)
-        is_lost = any(each.is_lost and each.version == version for each in model.promotions.values())
-        kind = "a way back to what was deployed after the backup" if is_lost else "a way back"
-        model.expect(11, kind, is_back, f"there is no way back to {version}: {self._why('back')}")
+        model.expect(11, "a way back", is_back, f"there is no way back to {version}: {self._why('back')}")
 
     async def _follow_messages(self, promotion: str, change: str) -> None:
         for _ in range(2 * _ROUNDS):

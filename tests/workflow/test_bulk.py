@@ -154,6 +154,7 @@ async def test_a_rejection_applies_to_all_stacks(fake: FakeWorld) -> None:
     await approve(fake, "bob", decision="Rejected")
     assert whole(fake)["phase"] == "Rejected"
     assert {phase(fake, name) for name in ("payments", "ledger")} == {"Rejected"}
+    assert {record.spec.stack for record in fake.records(AuditAction.RELEASE_REJECTED)} == {"ledger", "payments"}
 
 
 async def test_a_bulk_change_in_a_stack_permits_nothing(fake: FakeWorld) -> None:

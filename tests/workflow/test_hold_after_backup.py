@@ -87,3 +87,19 @@ async def test_after_a_restore_a_new_change_returns_to_what_the_backup_had_verif
     assert status["phase"] == "Succeeded", [
         gate for gate in status["gates"] if gate["outcome"] in ("Waiting", "Denied")
     ]
+
+
+async def test_a_rollback_that_the_backup_does_not_prove_is_told_where_it_can_go():
+    old = await backed_up_hub()
+    await old.promote("payments-1.1.0", "production")
+    await old.settle()
+    new = await old.lose()
+    await new.restore()
+    await new.resume()
+
+    promotion = await new.promote("payments-1.1.0", "production", name="back", action="Rollback")
+    await new.resume()
+
+    (order,) = (gate for gate in (await new.status("Promotion", promotion))["gates"] if gate["name"] == "Order")
+    assert "was not verified in production before backup" in order["message"]
+    assert order["message"].endswith("such as payments-1.0.0")

@@ -1,5 +1,7 @@
 """What is recorded in the audit trail, and when."""
 
+from unittest.mock import ANY
+
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
@@ -124,7 +126,7 @@ async def test_a_rejected_change_is_recorded_with_its_end(fake: FakeWorld) -> No
     await fake.settle()
     await fake.approve("chg-1", decision="Rejected")
     await fake.settle()
-    assert sealed(fake)[1:] == [("Refused", "chg-1"), ("Finished", "chg-1")]
+    assert sealed(fake)[1:] == [("Refused", "chg-1"), ("ReleaseRejected", ANY), ("Finished", "chg-1")]
     assert fake.records()[-1].spec.facts["phase"] == "Rejected"
 
 

@@ -52,6 +52,7 @@ class AuditAction(StrEnum):
     TICKET_UPDATED = "TicketUpdated"
     MEASURED = "Measured"
     EVIDENCE_FAILED = "EvidenceFailed"
+    RELEASE_REJECTED = "ReleaseRejected"
 
 
 class AuditSubject(Schema):

@@ -97,6 +97,7 @@ spec:
                 - TicketUpdated
                 - Measured
                 - EvidenceFailed
+                - ReleaseRejected
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -346,6 +346,8 @@ def _what(record: AuditRecord) -> str:
         case AuditAction.EVIDENCE_FAILED:
             results = (f"{each.get('type')} {each.get('replacedBy', 'Failed')}" for each in facts.get("failures") or ())
             return f"{facts.get('release')}: {', '.join(dict.fromkeys(results))}"
+        case AuditAction.RELEASE_REJECTED:
+            return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:
             return f"{facts.get('outcome')}: {facts.get('summary')}"
         case AuditAction.APPROVED if "confirms" in facts:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Reason
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
 from lockflight.api.release import Release
@@ -17,8 +18,35 @@ RELEASE_DIGEST_KIND: Final = "ReleaseDigest"
 
 def digest_subject(release: Release) -> AuditSubject:
     """The subject of records about the content of a release, whichever object has it."""
-    name = short_digest(canonical_digest([release.spec.application, release.status.digest]))[:32]
+    return _subject(release)
+
+
+def rejection_subject(release: Release, environment: str) -> AuditSubject:
+    """The subject of the record that this content was rejected for an environment."""
+    return _subject(release, environment)
+
+
+def _subject(release: Release, *scope: str) -> AuditSubject:
+    name = short_digest(canonical_digest([release.spec.application, release.status.digest, *scope]))[:32]
     return AuditSubject(kind=RELEASE_DIGEST_KIND, namespace=release.metadata.namespace, name=name, uid=name)
+
+
+def is_rejection(entry: AuditEntry) -> bool:
+    """Whether an audit entry of a change says that a person or its ticket has rejected it."""
+    is_by_ticket = entry.action is AuditAction.TICKET_UPDATED and entry.facts.get("event") == "Rejected"
+    return is_by_ticket or entry.action is AuditAction.REFUSED
+
+
+def rejection_entry(release: Release, environment: str, change: ChangeRequest) -> AuditEntry:
+    """The audit entry that keeps standard changes from deploying what was rejected, even if ``change`` is deleted."""
+    facts = {
+        "release": release.metadata.name,
+        "application": release.spec.application,
+        "releaseDigest": release.status.digest,
+        "environment": environment,
+        "changeName": change.metadata.name,
+    }
+    return AuditEntry(AuditAction.RELEASE_REJECTED, rejection_subject(release, environment), facts=facts)
 
 
 def recorded_failures(last: AuditRecordSpec | None) -> tuple[EvidenceFailure, ...]:

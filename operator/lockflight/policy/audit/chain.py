@@ -57,7 +57,7 @@ class Head:
 
 @dataclass(frozen=True, slots=True)
 class SealedRule:
-    """The last record of a rule, a hold, or failed evidence, without its content."""
+    """The last record of a rule, a hold, failed evidence, or a rejected release, without its content."""
 
     kind: str
     namespace: str
@@ -68,7 +68,13 @@ class SealedRule:
 
 
 STATE_ACTIONS: Final = frozenset(
-    {AuditAction.RULES_CHANGED, AuditAction.PUT_ON_HOLD, AuditAction.RESUMED, AuditAction.EVIDENCE_FAILED}
+    {
+        AuditAction.RULES_CHANGED,
+        AuditAction.PUT_ON_HOLD,
+        AuditAction.RESUMED,
+        AuditAction.EVIDENCE_FAILED,
+        AuditAction.RELEASE_REJECTED,
+    }
 )
 """The last record with one of these actions says how its subject stands. It can be found by kind and name."""
 

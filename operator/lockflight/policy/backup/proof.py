@@ -72,6 +72,8 @@ EFFECTS: Final[Mapping[AuditAction, Effect]] = {
     AuditAction.MEASURED: Effect.NONE,
     AuditAction.COMPARED: Effect.NONE,
     AuditAction.RESTORED: Effect.NONE,
+    # Gates read it in the audit trail, which is restored whole.
+    AuditAction.RELEASE_REJECTED: Effect.NONE,
     # These are about the audit trail or the installation, which no backup contains.
     AuditAction.POLICY_TAMPERED: Effect.NONE,
     AuditAction.ARCHIVED: Effect.NONE,

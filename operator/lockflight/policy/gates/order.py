@@ -6,7 +6,10 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Outcome
 from lockflight.policy.changes.hotfix import hotfix_status, shorter_path
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.plan import short_digest
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.upstream import check_environment, check_whole_path, find_passage, upstream_path
 
@@ -25,10 +28,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         row = find_passage(inputs.snapshot, environment)
         if row is not None and row.verified_at is not None:
             return passed(f"{name} was verified in {environment} before")
-        return denied(
-            reasons.NEVER_VERIFIED_IN_ENVIRONMENT,
-            f"{name} was never verified in {environment}: roll back to a release that was",
-        )
+        return denied(reasons.NEVER_VERIFIED_IN_ENVIRONMENT, _never_verified(inputs))
     required, status, path = (
         upstream_path(inputs, now),
         hotfix_status(inputs.snapshot, now),
@@ -58,3 +58,18 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if final and (not one_is_enough or len(final) == len(results)):
         return denied(final[0].reason, message)
     return waiting(next(verdict for verdict in closed if verdict not in final).reason, message)
+
+
+def _never_verified(inputs: GateInput) -> str:
+    """Why there is no rollback to this release, and where one can go."""
+    name, environment = inputs.release.metadata.name, inputs.effective.name
+    history = TargetHistory.of(inputs.snapshot)
+    problem = f"{name} was never verified in {environment}"
+    if inputs.snapshot.environment is not None and (origin := inputs.snapshot.environment.restored) is not None:
+        problem = f"{name} was not verified in {environment} before backup {origin.backup} or after the restore"
+    replaced = {top.release_digest for top in history.newest()}
+    for release in history.verified_releases():
+        is_other = {short_digest(release.status.digest or "")} != replaced
+        if is_other and way_back(history, release).obstacle is None:
+            return f"{problem}: roll back to a release that was, such as {release.metadata.name}"
+    return f"{problem}: roll back to a release that was, or deploy a new version"

@@ -15,6 +15,8 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, STACK_LABEL
 from lockflight.api.kinds import AnyObject, Living
 from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.policy.approvals.lasting import is_rejection, rejection_entry
 from lockflight.policy.audit.archive import (
     ArchiveLink,
     LegalHold,
@@ -322,6 +324,22 @@ async def seal_change(deps: Deps, obj: ChangeRequest) -> None:
     """Record what is due for a change as it was last written. Raises PortError."""
     for entry in change_entries(obj):
         await deps.audit.seal(obj.metadata.namespace, entry)
+        if is_rejection(entry) and not obj.spec.removes:
+            await _seal_rejected_releases(deps, obj)
+
+
+async def _seal_rejected_releases(deps: Deps, change: ChangeRequest) -> None:
+    spec = change.spec
+    releases = [(change.metadata.namespace, spec.release)] if spec.release else []
+    if change.metadata.namespace == deps.options.root_namespace:
+        # A bulk change anywhere else has no say in other stacks.
+        releases += [(each.stack, each.name) for each in spec.releases or ()]
+    for stack, name in releases:
+        with deps.store.without_tracking():
+            release = deps.store.get(Release, stack, name)
+        if release is not None and release.status.digest is not None:
+            for environment in spec.environments:
+                await deps.audit.seal(stack, rejection_entry(release, environment, change))
 
 
 async def seal_rule(deps: Deps, obj: AnyObject) -> None:

@@ -23,6 +23,7 @@ from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.approvals.context import context_digest, known_failures
 from lockflight.policy.approvals.decisions import questions
 from lockflight.policy.approvals.evidence import attestations_to_verify
+from lockflight.policy.approvals.lasting import rejection_subject
 from lockflight.policy.changes.risk import running_digest
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.environments.targets import application_revisions
@@ -288,11 +289,21 @@ def _freezes_as_cached(deps: Deps, stack: str, read: Iterable[AnyObject]) -> tup
 
 
 async def _add_rights(deps: Deps, snapshot: Snapshot, *, fresh: bool) -> Snapshot:
-    """The snapshot with the permissions of everybody whose decision counts, and with verified signatures."""
+    """The snapshot with the permissions of everybody whose decision counts, signatures, and recorded rejections."""
     rights, signatures = await asyncio.gather(
         ask_rights(deps, questions(snapshot), fresh=fresh), verify_signatures(deps, snapshot)
     )
-    return replace(snapshot, rights=rights, signatures=signatures)
+    rejected = snapshot.rejected_changes or await _recorded_rejections(deps, snapshot)
+    return replace(snapshot, rights=rights, signatures=signatures, rejected_changes=rejected)
+
+
+async def _recorded_rejections(deps: Deps, s: Snapshot) -> tuple[str, ...]:
+    """For a standard change: the name of a rejected change for the same content, which may no longer exist."""
+    if s.standard_change is None or s.release is None:
+        return ()
+    subject = rejection_subject(s.release, s.promotion.spec.environment_ref.name)
+    record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
+    return (record.spec.facts["changeName"],) if record is not None else ()
 
 
 async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, cluster: str | None = None) -> Gathered:

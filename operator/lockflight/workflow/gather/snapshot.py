@@ -439,6 +439,7 @@ def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
         revisions=last.revisions,
         rights=_ExpectedRights(last.rights.answers, persons=s.rights.persons),
         signatures=last.signatures,
+        rejected_changes=s.rejected_changes or last.rejected_changes,
         admission=last.admission,
         running_footprints=last.running_footprints,
         drift=last.drift,
