@@ -267,6 +267,8 @@ class _Author:
                 self.add("edit_change", change=self.change)
                 self.approve()
             case "Emergency" | "Standard" as kind:
+                if self.changes and self.chance(0.5):
+                    self.add("delete", kind="ChangeRequest", name=self.change)
                 self.raise_change(kind=kind if self.rules.standard_changes else "Emergency")
                 self.approve()
             case "rollback":
