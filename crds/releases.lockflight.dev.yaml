@@ -310,6 +310,16 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              deleteData:
+                description: Objects, such as PersistentVolumeClaim/uploads, whose data a deployment of this release may
+                  delete. Rollbacks and removals keep it. Part of the release digest.
+                items:
+                  maxLength: 384
+                  pattern: ^[A-Z][A-Za-z0-9]*(/[^/\s]+){1,2}$
+                  type: string
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: set
               environments:
                 additionalProperties:
                   description: Configuration for one environment. Part of the release digest.
@@ -615,6 +625,9 @@ spec:
             - fieldPath: .takeOver
               message: 'takeOver of a release cannot be changed: create another version'
               rule: has(self.takeOver) == has(oldSelf.takeOver) && (!has(self.takeOver) || self.takeOver == oldSelf.takeOver)
+            - fieldPath: .deleteData
+              message: 'deleteData of a release cannot be changed: create another version'
+              rule: has(self.deleteData) == has(oldSelf.deleteData) && (!has(self.deleteData) || self.deleteData == oldSelf.deleteData)
             - fieldPath: .basedOn
               message: basedOn is required with type Config or Hotfix, and not allowed with other types
               rule: (has(self.type) && self.type in ['Config', 'Hotfix']) == has(self.basedOn)

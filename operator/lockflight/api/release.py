@@ -38,6 +38,7 @@ from lockflight.api.coverage import Contributions
 from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
+from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
 
@@ -259,6 +260,7 @@ _IMMUTABLE = (
     "requires",
     "replace",
     "takeOver",
+    "deleteData",
 )
 
 
@@ -389,6 +391,13 @@ class ReleaseSpec(Schema):
         "kubectl, Argo CD, or Flux has applied. Part of the release digest.",
     )
     hold: Reason | None = Field(None, description="Prevents promotion to further environments.")
+    delete_data: (
+        Annotated[tuple[DataObjectName, ...], Field(max_length=MAX_DELETE_DATA, json_schema_extra=SET)] | None
+    ) = Field(
+        None,
+        description="Objects, such as PersistentVolumeClaim/uploads, whose data a deployment of this release may "
+        "delete. Rollbacks and removals keep it. Part of the release digest.",
+    )
 
     def parts(self) -> tuple[ChartComponent, ...]:
         """The components deployed with Helm, in order. Expands the short form."""

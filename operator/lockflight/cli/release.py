@@ -67,6 +67,13 @@ def release() -> None:
     help="An object that may be deleted and created again if an immutable field changes, such as StatefulSet/db.",
 )
 @click.option(
+    "--delete-data",
+    "deletable",
+    multiple=True,
+    metavar="KIND/NAME",
+    help="An object whose data the deployment may delete, such as PersistentVolumeClaim/uploads; repeat.",
+)
+@click.option(
     "--take-over",
     is_flag=True,
     help="Let the first deployment take over objects that kubectl, Argo CD, or Flux has applied.",
@@ -175,6 +182,7 @@ def create(
     helm: str = "helm",
     take_over: bool = False,
     release_names: Sequence[str] = (),
+    deletable: Sequence[str] = (),
 ) -> None:
     """Create a release, which is immutable.
 
@@ -220,6 +228,7 @@ def create(
             requirements(requires),
             replaceable,
             take_over=take_over,
+            deletable=deletable,
         )
         spec = with_release_names(spec, release_names)
     except ValidationError as problem:

@@ -349,6 +349,7 @@ def build(
     replaceable: Sequence[str] = (),
     *,
     take_over: bool = False,
+    deletable: Sequence[str] = (),
 ) -> ReleaseSpec:
     """Build the spec. ``origin`` determines the type of the release. Raises pydantic.ValidationError."""
     base = origin.config_of or origin.hotfix_of
@@ -361,6 +362,7 @@ def build(
         requires=tuple(requires),
         replace=tuple(sorted(set(replaceable))) or None,
         take_over=take_over or None,
+        delete_data=tuple(sorted(set(deletable))) or None,
         source=source,
         environments=values,
         evidence=tuple(evidence),

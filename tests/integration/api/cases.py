@@ -556,6 +556,7 @@ CASES = [
         also=_UNHELD,
     ),
     _fixed("Release", "replace", _RELEASE, instead={"spec.replace": ["Job/seed"]}, also=_UNHELD),
+    _fixed("Release", "deleteData", _RELEASE, instead={"spec.deleteData": ["Secret/keys"]}, also=_UNHELD),
     _fixed("Release", "takeOver", _RELEASE, instead={"spec.takeOver": False}, also=_UNHELD),
     Case(
         "Release",

@@ -98,6 +98,7 @@ def build_plan(
     steps: Sequence[PlannedStep] = (),
     requires: Sequence[tuple[str, str]] = (),
     replaceable: Sequence[str] = (),
+    deletable: Sequence[str] = (),
 ) -> Plan:
     """The plan of a target. ``rules`` are those that approvals rely on: changing them invalidates the approvals."""
     digest = canonical_digest(
@@ -121,6 +122,7 @@ def build_plan(
             **({"steps": [_step(step) for step in steps]} if steps else {}),
             **({"requires": [list(row) for row in requires]} if requires else {}),
             **({"replace": sorted(replaceable)} if replaceable else {}),
+            **({"deleteData": sorted(deletable)} if deletable else {}),
         }
     )
     keyed = ""

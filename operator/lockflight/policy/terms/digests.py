@@ -66,6 +66,7 @@ def release_content(release: Release, chart_digests: Mapping[str, str]) -> dict[
         **({"steps": steps} if (steps := _steps(release)) else {}),
         **({"data": data} if (data := _data(release)) else {}),
         **({"replace": sorted(release.spec.replace)} if release.spec.replace else {}),
+        **({"deleteData": sorted(release.spec.delete_data)} if release.spec.delete_data else {}),
         **({"takeOver": True} if release.spec.take_over else {}),
         **({"manifests": manifests} if (manifests := _manifests(release)) else {}),
     }

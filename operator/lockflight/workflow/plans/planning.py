@@ -282,6 +282,7 @@ def _assemble(
         secrets_key=secrets_key,
         steps=external_steps(release),
         replaceable=release.spec.replace or (),
+        deletable=release.spec.delete_data or (),
         requires=requires_of(release),
     )
     plan = replace(
@@ -455,6 +456,7 @@ async def plan_from_history(
         secrets=(),
         secrets_key=b"",
         replaceable=release.spec.replace or (),
+        deletable=release.spec.delete_data or (),
         requires=requires_of(release),
     )
     # It is unknown which recorded values came from Secrets, so all of them are kept out of messages.
