@@ -29,7 +29,7 @@ from tests.simulation.judge import targets
 from tests.simulation.judge.model import PRODUCTION, UAT, Model, Place
 from tests.simulation.stage import Manifest, RestlessError, Stage
 from tests.simulation.tools import Tools
-from tests.workflow.faults import Killed
+from tests.workflow.faults import Killed, Strike
 from tests.workflow.process import Process
 from tests.workflow.world import ROOT, FakeWorld
 
@@ -135,6 +135,10 @@ class MemoryStage(Stage):
 
     async def request(self, what: str, call: Callable[[], Awaitable[Any]]) -> Any:
         return await self.world.faults.around(what, call)
+
+    def dies_before_next_write(self) -> bool:
+        faults = self.world.faults
+        return faults.strike == Strike(len(faults.calls) + 1, "before")
 
     # The clusters
 

@@ -60,6 +60,10 @@ class Stage(ABC):
         """Every write of the operator to the hub passes through here."""
         return await call()
 
+    def dies_before_next_write(self) -> bool:
+        """Whether the operator is going to be killed before anything of its next write arrives."""
+        return False
+
     def overwritten(self, address: str, helm_release: str) -> None:  # noqa: B027 - most stages have nothing to do
         """A component was applied or removed, and with it went what was changed by hand."""
 

@@ -161,8 +161,12 @@ class _Helm(_Port):
         return await self._act(namespace, name, None, self._port.uninstall(namespace, name, *arguments, **options))
 
     async def _act(self, namespace: str, name: str, version: str | None, call: Any) -> HelmResult:
+        result: HelmResult
+        if self._witness.stage.dies_before_next_write():
+            result = await call
+            return result
         async with self._witness.action(namespace, name, version) as attempt:
-            result: HelmResult = await call
+            result = await call
             attempt.succeeded = result.outcome is HelmOutcome.SUCCEEDED
             return result
 

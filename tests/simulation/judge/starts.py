@@ -129,12 +129,14 @@ def _is_current(model: Model, promotion: Promotion, decision: Decision) -> bool:
 
 def standing_approvals(model: Model, promotion: Promotion, now: datetime) -> list[Decision]:
     change = promotion.change
-    barred = {*NOT_INDEPENDENT, *change.editors, *model.leavers}
+    barred = {*NOT_INDEPENDENT, *change.editors}
     return [
         each
         for each in _last_words(change)
         if each.word == "Approved"
         and each.person not in barred
+        # Who holds a role in a ticket is for the change system to say, not for the cluster.
+        and (each.in_ticket or each.person not in model.leavers)
         and _is_current(model, promotion, each)
         # It is valid from when the operator first sees it, which is within the same step.
         and now < (change.schedule[1] if change.schedule else each.at + VALID_FOR + timedelta(hours=1))

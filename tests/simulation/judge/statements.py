@@ -1,5 +1,6 @@
 """What Lockflight says, in status and in reports. Invariants 3 and 7 to 13."""
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple
@@ -185,8 +186,10 @@ def check_exceptions(model: Model, exceptions: Mapping[str, Sequence[Mapping[str
             else None
         )
         if stood:
-            named = {each.partition(" ")[0].removeprefix("oidc:") for each in entry["Approved by"].split(", ")}
-            model.expect(9, "a freeze exception", named <= stood, f"{change.name} lists {named}, but {stood} stood")
+            named = {*re.findall(r"(?:^|\), )(?:oidc:)?(\S+) \(", entry["Approved by"])}
+            model.expect(
+                9, "a freeze exception", named and named <= stood, f"{change.name} lists {named}, but {stood} stood"
+            )
 
 
 def _went_wrong(promotion: Promotion) -> bool:
