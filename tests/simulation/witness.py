@@ -67,6 +67,7 @@ class Witness:
             version = stage.without_stack(spec.release_ref.name)
             model.promotions[name] = facts.Promotion(name, spec.environment_ref.name, spec.action.value, version)
         promotion, phase = model.promotions[name], status.phase.value if status.phase else "Waiting"
+        promotion.first_seen = promotion.first_seen or now
         place = stage.place(status.plan.namespace) if status.plan else None
         for wave in status.waves:
             if wave.state == "Deployed":

@@ -198,6 +198,8 @@ class Promotion:
     phase: str = "Waiting"
     starts: dict[Place, Start] = field(default_factory=dict)
     watch: str = ""
+    first_seen: datetime | None = None
+    """When the operator first wrote its status."""
     ended: datetime | None = None
     is_lost: bool = False
     """Whether a restore has left it out."""

@@ -189,6 +189,9 @@ def is_back_out(model: Model, promotion: Promotion, now: datetime) -> bool:
     deployments = [use for use in change.uses if use.action == "Deploy"]
     if not deployments:
         return False
+    if promotion.first_seen and promotion.first_seen + _SECOND <= deployments[-1].first_start.at:
+        # It was meant for an earlier attempt.
+        return False
     last_use = max(start.at for use in deployments for start in use.starts.values())
     first = deployments[0].first_start.moment
     targets = [model.targets[place] for place in model.rules.places(PRODUCTION)]

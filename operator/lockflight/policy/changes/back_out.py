@@ -121,6 +121,14 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
                 "or create a change for the rollback"
             ),
         )
+    if (later := _started_after_request(s, deployed)) is not None:
+        return BackOut(
+            covered=False,
+            message=(
+                f"this rollback was already waiting when promotion {later.metadata.name} began, so it was not meant "
+                "for that deployment: abort it, and request a new one if that has to be rolled back"
+            ),
+        )
     if s.release is None or not way_back(history, s.release, undoing=deployed).is_direct:
         return BackOut(
             covered=False,
@@ -134,3 +142,14 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
         message=f"change {name} covers this rollback until {local_or_utc(until, zone_name(s.calendar))}",
         until=until,
     )
+
+
+def _started_after_request(s: Snapshot, deployed: Collection[str]) -> Promotion | None:
+    """One of the deployments with these UIDs that began after the operator first saw the rollback."""
+    first_seen = next((entry.at for entry in s.promotion.status.history), None)
+    for uid in sorted(deployed):
+        deployment = TargetPromotions.of(s.other_promotions).by_uid.get(uid)
+        execution = deployment.status.execution if deployment is not None else None
+        if execution is not None and first_seen is not None and execution.started_at > first_seen:
+            return deployment
+    return None
