@@ -71,6 +71,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/adopt.md",
         "docs/applying.md",
         "docs/immutable-fields.md",
+        "docs/deleting-data.md",
         "docs/performance.md",
         "docs/runbooks/*.md",
         "charts/*/README.md",

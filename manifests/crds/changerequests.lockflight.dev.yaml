@@ -1605,6 +1605,40 @@ spec:
                       description: Number of changes not listed. Absent if the comparison failed.
                       format: int64
                       type: integer
+                    removals:
+                      description: What the promotion and its rollback would remove, the worst first.
+                      items:
+                        description: An object that a promotion, or its rollback, takes out of the application.
+                        properties:
+                          detail:
+                            description: Which data, if it is not the object itself, such as keys or volumes.
+                            maxLength: 256
+                            type: string
+                          effect:
+                            description: 'Deleted: its data is deleted. NotAllowed: it would be, so the promotion does
+                              not start. Allowed: spec.deleteData of the release names it, but nothing would be deleted
+                              now. Kept: its data stays in the cluster. Removed: it holds no data. With ByRollback: the
+                              same, if the release is rolled back.'
+                            enum:
+                            - NotAllowed
+                            - Deleted
+                            - Allowed
+                            - DeletedByRollback
+                            - Kept
+                            - KeptByRollback
+                            - Removed
+                            - RemovedByRollback
+                            type: string
+                          object:
+                            description: Kind and name, such as PersistentVolumeClaim/uploads.
+                            maxLength: 384
+                            type: string
+                        required:
+                        - object
+                        - effect
+                        type: object
+                      maxItems: 320
+                      type: array
                     risk:
                       description: Computed risk in this environment.
                       enum:

@@ -1158,6 +1158,40 @@ spec:
                     description: Target namespace.
                     maxLength: 253
                     type: string
+                  removals:
+                    description: What it and its rollback remove of what runs, the worst first. Not part of digest.
+                    items:
+                      description: An object that a promotion, or its rollback, takes out of the application.
+                      properties:
+                        detail:
+                          description: Which data, if it is not the object itself, such as keys or volumes.
+                          maxLength: 256
+                          type: string
+                        effect:
+                          description: 'Deleted: its data is deleted. NotAllowed: it would be, so the promotion does not
+                            start. Allowed: spec.deleteData of the release names it, but nothing would be deleted now.
+                            Kept: its data stays in the cluster. Removed: it holds no data. With ByRollback: the same,
+                            if the release is rolled back.'
+                          enum:
+                          - NotAllowed
+                          - Deleted
+                          - Allowed
+                          - DeletedByRollback
+                          - Kept
+                          - KeptByRollback
+                          - Removed
+                          - RemovedByRollback
+                          type: string
+                        object:
+                          description: Kind and name, such as PersistentVolumeClaim/uploads.
+                          maxLength: 384
+                          type: string
+                      required:
+                      - object
+                      - effect
+                      type: object
+                    maxItems: 320
+                    type: array
                   removes:
                     description: 'With action Remove: the Helm releases to remove.'
                     items:

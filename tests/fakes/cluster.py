@@ -283,6 +283,10 @@ class FakeCluster:
     async def metadata(self, namespace: str, refs: Sequence[Ref], /) -> Mapping[Ref, Mapping[str, Any]]:
         return (await self.live(namespace, refs, pods=False)).objects
 
+    async def claims(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        self._check_request("list", "PersistentVolumeClaim", namespace, "")
+        return [obj for ref, obj in self.lives(namespace).items() if ref.kind == "PersistentVolumeClaim"]
+
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
         await self.own_fields(namespace, obj, metadata["managedFields"])
 

@@ -223,6 +223,10 @@ class KubeCluster:
         """The metadata of objects in a target namespace, read as its deployer. Raises PortError."""
         return await self._live.metadata(namespace, refs)
 
+    async def claims(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        """The metadata of all claims in a target namespace, read as its deployer. Raises PortError."""
+        return await self._live.claims(namespace)
+
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
         """Patch the metadata of the object that was read, as its deployer. Raises PortError."""
         await self._live.merge_metadata(namespace, obj, metadata)

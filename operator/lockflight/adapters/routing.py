@@ -87,6 +87,11 @@ class AnyTarget:
         target, name = self._target_of(namespace)
         return await target.metadata(name, refs)
 
+    async def claims(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        """The metadata of all claims."""
+        target, name = self._target_of(namespace)
+        return await target.claims(name)
+
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
         """Change the metadata of an object."""
         target, name = self._target_of(namespace)

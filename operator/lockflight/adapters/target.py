@@ -112,6 +112,11 @@ class LiveObjects:
         by_kind = await asyncio.gather(*(self._read_kind(namespace, refs, only_metadata=True) for refs in kinds))
         return {ref: obj for objects in by_kind for ref, obj in objects.items()}
 
+    async def claims(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        """Only the metadata of all PersistentVolumeClaims. Raises PortError."""
+        path = path_of("api", "v1", "namespaces", namespace, "persistentvolumeclaims")
+        return items_of(await self._client.get(path, impersonate=deployer_user(namespace), accept=METADATA_LIST))
+
     async def _read_kind(
         self, namespace: str, refs: Sequence[Ref], *, only_metadata: bool = False
     ) -> Mapping[Ref, Mapping[str, Any]]:

@@ -54,6 +54,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
 from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, ReplacedFailure
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
+from lockflight.api.removals import Removals
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
 from lockflight.api.tickets import ChangeSystemUse, TicketKey, TicketNumber, TicketRecords
@@ -482,6 +483,9 @@ class ChangePlan(Schema):
     )
     immutable: Annotated[tuple[ImmutableChange, ...], Field(max_length=MAX_REPLACED)] = Field(
         (), description="Objects with immutable fields that would change, according to a dry run."
+    )
+    removals: Removals | None = Field(
+        None, description="What the promotion and its rollback would remove, the worst first."
     )
 
 

@@ -39,6 +39,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
+from lockflight.api.removals import Removals
 from lockflight.api.replacing import MAX_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
 from lockflight.api.running import RunningComponents
@@ -224,6 +225,9 @@ class PlanStatus(Schema):
     components: Annotated[tuple[PlannedComponentStatus, ...], Field(max_length=16)] = ()
     removes: Annotated[tuple[RemovedStatus, ...], Field(max_length=32)] = Field(
         (), description="With action Remove: the Helm releases to remove."
+    )
+    removals: Removals | None = Field(
+        None, description="What it and its rollback remove of what runs, the worst first. Not part of digest."
     )
 
 

@@ -105,6 +105,7 @@ CANARY_UNSUPPORTED = "CanaryUnsupported"
 HELM_ENGINE_REQUIRED = "HelmEngineRequired"
 UNMANAGED = "Unmanaged"
 IMMUTABLE_FIELD = "ImmutableField"
+DELETES_DATA = "DeletesData"
 CLAIMED_BY_OTHER_APPLICATION = "ClaimedByOtherApplication"
 
 ENVIRONMENT_INVALID = "EnvironmentInvalid"

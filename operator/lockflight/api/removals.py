@@ -9,40 +9,45 @@ from lockflight.api.common import Schema
 
 MAX_DELETE_DATA: Final = 256
 """Some charts have more than a hundred CRDs."""
-MAX_REMOVALS: Final = 64
+MAX_HARMLESS: Final = 64
+"""How many removals that delete no data are listed."""
+MAX_NAME: Final = 384
 MAX_DETAIL: Final = 256
 
-DataObjectName = Annotated[str, Field(pattern=r"^[A-Z][A-Za-z0-9]*(/[^/\s]+){1,2}$", max_length=384)]
+DataObjectName = Annotated[str, Field(pattern=r"^[A-Z][A-Za-z0-9]*(/[^/\s]+){1,2}$", max_length=MAX_NAME)]
 
 
 class Effect(StrEnum):
-    """What happens to the data of an object."""
+    """What happens to an object and its data, the worst first."""
 
-    DELETED = "Deleted"
     NOT_ALLOWED = "NotAllowed"
+    DELETED = "Deleted"
+    ALLOWED = "Allowed"
+    DELETED_BY_ROLLBACK = "DeletedByRollback"
     KEPT = "Kept"
     KEPT_BY_ROLLBACK = "KeptByRollback"
-    DELETED_BY_ROLLBACK = "DeletedByRollback"
+    REMOVED = "Removed"
+    REMOVED_BY_ROLLBACK = "RemovedByRollback"
 
 
-class DataRemoval(Schema):
-    """An object with data that a promotion, or its rollback, takes out of the application."""
+class Removal(Schema):
+    """An object that a promotion, or its rollback, takes out of the application."""
 
-    object: Annotated[str, Field(max_length=384)] = Field(
+    object: Annotated[str, Field(max_length=MAX_NAME)] = Field(
         description="Kind and name, such as PersistentVolumeClaim/uploads."
     )
     effect: Effect = Field(
-        description="Deleted: the promotion deletes the data. NotAllowed: it would, and does not start, because "
-        "spec.deleteData of the release does not name the object. Kept: the data stays in the cluster, unused. "
-        "KeptByRollback, DeletedByRollback: the release adds the data, and this is what a rollback does with it."
+        description="Deleted: its data is deleted. NotAllowed: it would be, so the promotion does not start. Allowed: "
+        "spec.deleteData of the release names it, but nothing would be deleted now. Kept: its data stays in the "
+        "cluster. Removed: it holds no data. With ByRollback: the same, if the release is rolled back."
     )
     detail: Annotated[str, Field(max_length=MAX_DETAIL)] | None = Field(
         None, description="Which data, if it is not the object itself, such as keys or volumes."
     )
 
     @property
-    def deletes(self) -> bool:
-        """Whether the promotion itself would delete the data."""
+    def deletes_data(self) -> bool:
+        """Whether the promotion itself would delete data."""
         return self.effect in (Effect.DELETED, Effect.NOT_ALLOWED)
 
     def __str__(self) -> str:
@@ -50,4 +55,4 @@ class DataRemoval(Schema):
         return f"{name} ({self.detail})" if self.detail else name
 
 
-DataRemovals = Annotated[tuple[DataRemoval, ...], Field(max_length=MAX_REMOVALS)]
+Removals = Annotated[tuple[Removal, ...], Field(max_length=MAX_DELETE_DATA + MAX_HARMLESS)]

@@ -346,7 +346,7 @@ def _show_environment(row: EnvironmentDiff, change: ChangeRequest, *, whole: boo
         output.line(row.summary, 2)
     if note := change_view.drift_note(row):
         output.line(note, 2)
-    for text in change_view.immutable_notes(row):
+    for text in (*change_view.removed_notes(row), *change_view.immutable_notes(row)):
         output.line(text, 2)
     if row.changes is not None and change.spec.activity is None:
         difference = change_view.whole_difference(row.changes) if whole else None

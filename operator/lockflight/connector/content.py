@@ -10,6 +10,7 @@ from lockflight.insight.documents.model import Material
 from lockflight.insight.views import change as view
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.policy.approvals.failures import describe_replacements
+from lockflight.policy.changes.removals import data_losses, removal_notes
 from lockflight.policy.plans.whole_difference import WholeChange
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.tickets import Attachment, Draft
@@ -75,6 +76,7 @@ def _facts(change: ChangeRequest) -> Iterator[str]:
         ("Digest of the change", status.plan_digest),
         ("Type", "Unauthorized" if spec.unauthorized else spec.type.value),
         ("Removes" if spec.removes else "Subject", status.subject),
+        *data_losses(change),
         ("Activity", spec.activity and spec.activity.description),
         ("Environments", ", ".join(spec.environments)),
         ("Created by", meta.creator),
@@ -114,4 +116,5 @@ def _difference(plan: ChangePlan) -> Iterator[str]:
     listed = [WholeChange(each.object, each.how, each.field, each.old, each.new) for each in plan.changes]
     yield from ("  " * (depth + 1) + line for depth, line in view.whole_lines(whole.changes if whole else listed))
     yield from view.whole_notes(whole) if whole else view.field_notes(plan)
+    yield from removal_notes(plan.removals)
     yield from map(describe_immutable, plan.immutable)

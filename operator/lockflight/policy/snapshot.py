@@ -17,6 +17,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.api.standardchange import StandardChange, StandardUse
 from lockflight.policy.access.guard import TargetNamespace
@@ -267,6 +268,8 @@ class Snapshot:
     """For a standard change: the other changes for this release and environment that somebody has rejected."""
     orphaned_promotions: tuple[Promotion, ...] = ()
     """The promotions into this environment whose Release was deleted, of any application."""
+    removals: tuple[Removal, ...] | PlanProblem = ()
+    """Before the deployment: what it and its rollback remove."""
 
     @property
     def change(self) -> ChangeRequest | None:

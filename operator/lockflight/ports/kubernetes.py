@@ -133,6 +133,10 @@ class Target(Protocol):
         """The objects that exist, with only their API version, kind, and metadata. Read as the deployer."""
         ...
 
+    async def claims(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        """All PersistentVolumeClaims of a target namespace, with only their metadata. Read as the deployer."""
+        ...
+
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
         """Change the metadata of a live object as the deployer. Raises ConflictError if it has changed since
         ``obj``."""

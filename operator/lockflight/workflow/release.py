@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, Reason, Tier, condition, find, merge
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Release, ReleaseStatus, ReleaseType, ResolvedComponent
+from lockflight.api.release import Obstacle, Release, ReleaseStatus, ReleaseType, ResolvedComponent
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.decisions import pattern_approvals
@@ -46,6 +46,7 @@ from lockflight.ports.charts import ChartError, combine_errors
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.change.assess import Assessment, assess
+from lockflight.workflow.change.data_obstacles import data_obstacles
 from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.coverage import kept_contributions
 from lockflight.workflow.gather.gatherer import secrets_allowed
@@ -78,8 +79,7 @@ async def set_promotable_condition(
     now, stack, uid = deps.clock.now(), release.metadata.namespace, release.metadata.uid
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     previous = find(release.status.conditions, reasons.PROMOTABLE)
-    rules = sorted((e.metadata.uid, e.metadata.generation) for e in environments.values())
-    state = hash((len(release.status.evidence), len(release.status.images), *rules))
+    state = _promotable_inputs(release, environments)
     changed = deps.checked.promotable_changed(uid, state)
     # A ConfigMap or Secret with values may have been corrected, which ``state`` does not show.
     if previous is not None and not changed and previous.reason != reasons.CHART_UNUSABLE:
@@ -90,6 +90,7 @@ async def set_promotable_condition(
     if release.status.digest is None or not (young or any(is_open(p) for p in promotions)):
         return release
     plans: dict[str, Plan | PlanProblem] = {}
+    losses: list[Obstacle] = []
     targets = [e for name in environments_to_plan(effective_environments) for e in environments[name].by_cluster()]
     for environment in targets:
         name, target = environment.metadata.name, environment.target_namespace(release.spec.application)
@@ -104,6 +105,8 @@ async def set_promotable_condition(
             # The promotion will report the problem.
             return release
         plans[name] = planned if isinstance(planned, PlanProblem) else planned.plan
+        if not isinstance(planned, PlanProblem):
+            losses += await data_obstacles(deps, release, environment, planned)
         # Planning may have written the digests of images to its status.
         release = _latest(deps, release)
     questions = chain.from_iterable(evidence.questions(release, each.spec) for each in effective_environments.values())
@@ -111,7 +114,7 @@ async def set_promotable_condition(
     unsupported = await find_unsupported(deps, release, environments, effective_environments)
     release = _latest(deps, release) if any(e.spec.deployer for e in effective_environments.values()) else release
     found = find_obstacles(release, environments, effective_environments, plans, rights, now)
-    obstacles = (*unsupported, *found)[:_MAX_OBSTACLES]
+    obstacles = (*unsupported, *found, *dict.fromkeys(losses))[:_MAX_OBSTACLES]
     text = describe_obstacles(obstacles)
     promotable = condition(
         reasons.PROMOTABLE,
@@ -124,10 +127,19 @@ async def set_promotable_condition(
     )
     status = release.status.with_fields(obstacles=obstacles, conditions=merge(release.status.conditions, [promotable]))
     written = await write_status(deps, release, status, guarded=True)
-    deps.checked.record_promotable(uid, hash((len(release.status.evidence), len(release.status.images), *rules)))
+    deps.checked.record_promotable(uid, _promotable_inputs(written, environments))
     if obstacles and (previous is None or previous.message != promotable.message):
         deps.events.emit(written, Severity.WARNING, promotable.reason, promotable.message)
     return written
+
+
+def _promotable_inputs(release: Release, environments: Mapping[str, Environment]) -> int:
+    """Changes with what the obstacles depend on. One of gate Binding may end when another release runs there."""
+    rules = sorted((e.metadata.uid, e.metadata.generation) for e in environments.values())
+    closed = {name for each in release.status.obstacles if each.gate == reasons.BINDING for name in each.environments}
+    targets = (each for name in sorted(closed & environments.keys()) for each in environments[name].status.targets)
+    running = [each.release for each in targets if each.application == release.spec.application]
+    return hash((len(release.status.evidence), len(release.status.images), *rules, *running))
 
 
 def _latest(deps: Deps, release: Release) -> Release:

@@ -32,6 +32,7 @@ from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.views.change import coverage_rows, diff_command
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.approvals.failures import describe_replacements
+from lockflight.policy.changes.removals import data_losses
 
 
 def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | None = None) -> Document:
@@ -81,6 +82,7 @@ def _summary(change: ChangeRequest, m: Material) -> Facts:
         # Nobody can approve afterwards what was changed without permission: it is reviewed.
         ("Approvals", status.approvals_summary if spec.unauthorized is None else None),
         ("Open", without_commands(status.waits_for)),
+        *data_losses(change),
         ("Replaced failures", describe_replacements(change)),
         ("Unauthorized", "yes: detected by Lockflight, without an approved change" if spec.unauthorized else None),
         ("Running", running_now(change, m.environments) or None),

@@ -17,6 +17,7 @@ from lockflight.insight.views.change import conflicts, coverage_rows, freezes, p
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
+from lockflight.policy.changes.removals import LOSSES, data_losses, describe_removals
 from lockflight.policy.gates.rules import changes_since_approval
 
 Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange
@@ -87,6 +88,7 @@ def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str
     spec, status = change.spec, change.status
     impact = spec.impact
     yield "What", subject(change)
+    yield from data_losses(change)
     for plan in status.plans:
         yield f"Changes in {plan.environment}", plan.summary or "not planned yet"
     yield from coverage_rows(status.covers)
@@ -215,6 +217,7 @@ def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
     """Why the board should discuss a change instead of deciding on it together with others."""
     spec, status = change.spec, change.status
     topics = [HIGH_RISK] if is_high_risk(change) else []
+    topics += dict.fromkeys(topic for plan in status.plans for topic, _ in describe_removals(plan.removals, LOSSES))
     if spec.type is ChangeType.EMERGENCY:
         topics.append("emergency")
     if any(e.decision == "Approved" and e.plan_digest != status.plan_digest for e in status.approvals):

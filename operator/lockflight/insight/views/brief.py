@@ -10,6 +10,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.insight.views.headline import needs
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import roles_asked
+from lockflight.policy.changes.removals import LOSSES, describe_removals
 from lockflight.policy.plans.difference import join_names
 
 MAX_LINES: Final = 6
@@ -39,6 +40,7 @@ def what_changes(change: ChangeRequest) -> list[str]:
 def _plan_lines(change: ChangeRequest, plan: ChangePlan, covers: Coverage | None) -> list[str]:
     """What changes in one environment. What is removed or replaced comes first, so that it is never left out."""
     lines = [f"Removes {change.spec.release}"] if change.spec.removes else list(_versions(covers))
+    lines += (f"{topic.capitalize()}: {names}" for topic, names in describe_removals(plan.removals, LOSSES, _MAX_NAMES))
     if plan.immutable:
         lines.append(f"Immutable fields change in {len(plan.immutable)} object{'s' * (len(plan.immutable) > 1)}")
     if plan.more_changes is None:

@@ -22,6 +22,7 @@ from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
+from lockflight.policy.changes.removals import data_losses, removal_notes
 from lockflight.policy.changes.tickets import relayed_from, shown_ticket
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
 from lockflight.policy.records import change_application
@@ -146,6 +147,7 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = 
     change = change_diff.change
     spec, status = change.spec, change.status
     yield from () if brief else obstacles(change)
+    yield from (Fact(topic.lower(), names) for topic, names in data_losses(change))
     yield Fact("reason", spec.reason)
     yield Fact("raised by", f"{change.metadata.creator or spec.requested_by or 'unknown'}{_claimed(change)}")
     if spec.schedule:
@@ -352,6 +354,11 @@ def immutable_notes(row: EnvironmentDiff) -> list[str]:
     return [describe_immutable(change) for change in row.changes.immutable] if row.changes else []
 
 
+def removed_notes(row: EnvironmentDiff) -> list[str]:
+    """What the changed objects do not show: the data that stays, and what a rollback removes."""
+    return list(removal_notes(row.changes.removals)) if row.changes else []
+
+
 def drift_note(row: EnvironmentDiff) -> str:
     """What somebody has changed there by hand; empty if nothing."""
     lines = [line for drift in row.drift for line in drift_lines(drift)]
@@ -517,6 +524,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
                 "summary": row.summary,
                 **_dump_changes(row.changes),
                 "immutable": [change.dump() for change in row.changes.immutable] if row.changes else [],
+                "removals": [each.dump() for each in (row.changes and row.changes.removals) or ()],
                 "running": row.running.dump() if row.running else None,
                 "drift": [drift.dump() for drift in row.drift],
                 "runningPlan": row.running_plan.dump() if row.running_plan else None,

@@ -149,6 +149,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.UNMANAGED: "Unmanaged Helm release",
         reasons.CANARY_UNSUPPORTED: "Canary cannot be followed",
         reasons.ANALYSIS_SKIPPED: "Skips its canary's analysis",
+        reasons.DELETES_DATA: "Would delete data",
         reasons.IMMUTABLE_FIELD: "Changes an immutable field",
         reasons.CLAIMED_BY_OTHER_APPLICATION: "Helm release name taken",
         reasons.NOTHING_TO_REMOVE: "Nothing to remove",

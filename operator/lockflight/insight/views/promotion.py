@@ -13,6 +13,7 @@ from lockflight.api.common import find
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.removals import Effect
 from lockflight.insight.views.board import running_version
 from lockflight.insight.views.wording import when
 from lockflight.policy.analysis.measuring import describe_analysis
@@ -20,6 +21,7 @@ from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.coverage import describe_versions
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.approvals.failures import describe_replacement, replaced_results
+from lockflight.policy.changes.removals import describe_removals
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
@@ -71,6 +73,7 @@ _BY_REASON = {
     reasons.HELM_STORAGE_UNREADABLE: _READ_AGAIN,
     reasons.CLUSTER_SCOPED: f"disable these objects in the chart's values; {_ANOTHER_VERSION} --values FILE",
     reasons.IMMUTABLE_FIELD: f"keep the fields, or allow the replacement; {_ANOTHER_VERSION} --replace KIND/NAME",
+    reasons.DELETES_DATA: f"keep the data, or allow its deletion; {_ANOTHER_VERSION} --delete-data KIND/NAME",
     reasons.CANARY_UNSUPPORTED: f"change the chart as the message says; {_ANOTHER_VERSION}",
     reasons.NAMESPACE_NOT_ALLOWED: _ALLOW,
     reasons.WILDCARD_ROLE: _ALLOW,
@@ -360,6 +363,10 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
     replaced = [name for component in status.components for name in component.replaced]
     if replaced:
         yield f"deleted, to be created again because of immutable fields: {', '.join(replaced)}"
+    removals = status.plan.removals if status.plan is not None else None
+    yield from (
+        f"planned: {topic}: {names}" for topic, names in describe_removals(removals, (Effect.DELETED, Effect.KEPT))
+    )
     yield from map(describe_replacement, replaced_results(promotion))
     open_ = authorized_step(status.steps) is not None or phase in (Phase.DEPLOYING, Phase.AWAITING_VERIFICATION)
     if open_ and status.waits_for:

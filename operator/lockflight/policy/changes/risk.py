@@ -12,8 +12,10 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest,
 from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseSpec
+from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.changes.removals import deleted_data
 from lockflight.policy.plans.difference import (
     PlanDifference,
     VersionStep,
@@ -70,6 +72,7 @@ class Facts:
     """That of the plan. People approved it with the risk that this version computes."""
     unhealthy: bool = False
     """Whether this release has failed a watch period here."""
+    removals: tuple[Removal, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +83,12 @@ class Risk:
     reasons: tuple[str, ...]
     unhealthy: bool = False
     """Whether the release has failed a watch period there, so that people have to decide about it."""
+    deleted_data: str = ""
+    """The data that it deletes, as text. People have to decide about that, too."""
 
 
 def compute_risk(facts: Facts) -> Risk:
-    """Add up the points: 3 are Medium, 6 are High. What cannot be rolled back or was unhealthy here is High."""
+    """Add up the points: 3 are Medium, 6 are High. What is irreversible or was unhealthy here is High."""
     if isinstance(facts.delta, str):
         return Risk(RiskLevel.HIGH, (f"it is not known what would change: {facts.delta}",))
     difference = facts.delta
@@ -100,7 +105,10 @@ def compute_risk(facts: Facts) -> Risk:
     if facts.irreversible:
         level = RiskLevel.HIGH
         reasons.insert(0, f"High: {', '.join(facts.irreversible)} cannot be rolled back")
-    return Risk(level, tuple(reasons), facts.unhealthy)
+    if deleted := deleted_data(facts.removals):
+        level = RiskLevel.HIGH
+        reasons.insert(0, f"High: {deleted}")
+    return Risk(level, tuple(reasons), facts.unhealthy, deleted)
 
 
 def declared_risk(risk: DeclaredRisk | None) -> RiskLevel | None:
@@ -268,6 +276,7 @@ def target_risk(inputs: GateInput) -> Risk:
             ended=ended,
             rehearsed=inputs.snapshot.rollback_tested_in,
             immutable=inputs.snapshot.immutable,
+            removals=inputs.snapshot.removals if isinstance(inputs.snapshot.removals, tuple) else (),
             digest_version=plan.digest_version if isinstance(plan, Plan) else DIGEST_VERSION,
             unhealthy=failed_watch_in(inputs.effective.name, inputs.release, own_uses, earlier),
         )

@@ -97,6 +97,8 @@ class PatternTarget:
     """The computed risk."""
     unhealthy: bool = False
     """Whether the release has failed a watch period there."""
+    deleted_data: str = ""
+    """The data that it deletes, as text."""
 
 
 def check_pattern(
@@ -149,6 +151,8 @@ def _exceeding(pattern: Pattern, target: PatternTarget) -> Iterator[str]:
         yield f"environment {target.environment} (allowed: {', '.join(pattern.environments)})"
     if target.unhealthy:
         yield f"a release that failed its watch period in {target.environment}"
+    if target.deleted_data:
+        yield f"a release that {target.deleted_data}"
     changes = target.delta
     if isinstance(changes, str):
         yield changes

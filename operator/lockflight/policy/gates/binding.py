@@ -7,6 +7,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.api.deployer import tool_in
+from lockflight.policy.changes.removals import deleted_data, describe_refusal
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.plans.canary_problems import unsupported_canaries
@@ -104,11 +105,17 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"Helm release {claimed_by[0]} in {target} belongs to application {claimed_by[1]}: correct releaseName "
             "in a new version",
         )
+    if isinstance(s.removals, PlanProblem):
+        return waiting(s.removals.reason, s.removals.message, now + RECHECK_INTERVAL)
     obstacle = describe_obstacle(s.immutable)
+    if refusal := describe_refusal(s.removals):
+        # Both need another release, so both are said at once.
+        return waiting(reasons.DELETES_DATA, "; ".join(filter(None, (refusal, obstacle))), now + RECHECK_INTERVAL)
     if obstacle is not None:
         return waiting(reasons.IMMUTABLE_FIELD, obstacle, now + RECHECK_INTERVAL)
     bound = f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {s.stack}"
-    return passed(f"{bound}; replaces {join_names(map(str, s.immutable), 5)}" if s.immutable else bound)
+    replaces = f"replaces {join_names(map(str, s.immutable), 5)}" if s.immutable else ""
+    return passed("; ".join(filter(None, (bound, replaces, deleted_data(s.removals)))))
 
 
 def _canary_problem(inputs: GateInput, plan: Plan) -> str:

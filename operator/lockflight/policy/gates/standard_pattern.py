@@ -35,9 +35,14 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
     if not isinstance(inputs.snapshot.plan, Plan):
         return waiting(reasons.PLAN_MISSING, "it is not known yet what would be applied: see gate Binding")
-    risk = target_risk(inputs)
+    risk, difference = target_risk(inputs), target_difference(inputs)
     target = PatternTarget(
-        inputs.effective.name, inputs.release.spec.application, target_difference(inputs), risk.level, risk.unhealthy
+        inputs.effective.name,
+        inputs.release.spec.application,
+        difference,
+        risk.level,
+        risk.unhealthy,
+        risk.deleted_data,
     )
     approvals = pattern_approvals(standard, control.standard.catalog, inputs.snapshot.stack, inputs.effective)
     return check_pattern(

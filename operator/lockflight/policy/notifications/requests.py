@@ -32,6 +32,7 @@ from lockflight.policy.changes.lifecycle import (
     roles_asked,
 )
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
+from lockflight.policy.changes.removals import data_losses
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -51,6 +52,7 @@ _MAX_LINE: Final = 1200
 """Long enough for a link, or for the message of a gate with its command."""
 _MAX_WORK_ITEMS: Final = 20
 """How many work items a request lists. Its page has the others."""
+_MAX_DATA_OBJECTS: Final = 5
 _MAX_REPLACED: Final = 5
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
@@ -147,6 +149,7 @@ def _about_change(
     return (
         plain(text),
         _missing(request, "approval") + (f" (CAB meeting {meeting.name})" if meeting else ""),
+        *(plain(f"{topic}: {names}", _MAX_LINE) for topic, names in data_losses(change, _MAX_DATA_OBJECTS, stack)),
         *ticket_link(change),
         *_replaced(describe_replacements(change, stack=stack)),
         *_obstacles(change),

@@ -48,21 +48,23 @@ def keys_of_others(recorded: Manifest, live: Manifest) -> tuple[str, ...]:
 
 def claim_templates(obj: Manifest) -> tuple[str, ...]:
     """The names of the volumeClaimTemplates of a StatefulSet; none for any other object."""
-    templates = spec_of(obj).get("volumeClaimTemplates") if obj.get("kind") == "StatefulSet" else None
+    templates = field_of(obj, "spec", "volumeClaimTemplates") if obj.get("kind") == "StatefulSet" else None
     if not isinstance(templates, list):
         return ()
-    return tuple(str(_map(_map(template).get("metadata")).get("name")) for template in templates)
+    return tuple(str(field_of(template, "metadata", "name")) for template in templates)
 
 
 def deletes_claims(obj: Manifest, when: str) -> bool:
     """Whether Kubernetes deletes the claims of a StatefulSet ``whenDeleted``, or ``whenScaled``."""
-    policy = _map(spec_of(obj).get("persistentVolumeClaimRetentionPolicy"))
-    return bool(claim_templates(obj)) and policy.get(when) == "Delete"
+    policy = field_of(obj, "spec", "persistentVolumeClaimRetentionPolicy", when)
+    return policy == "Delete" and bool(claim_templates(obj))
 
 
-def spec_of(obj: Manifest) -> Mapping[str, Any]:
-    """The spec of an object; empty if it has none."""
-    return _map(obj.get("spec"))
+def field_of(value: Any, *path: str) -> Any:
+    """A field of an object; None if it is absent."""
+    for key in path:
+        value = _map(value).get(key)
+    return value
 
 
 def _filled_keys(obj: Manifest) -> set[str]:

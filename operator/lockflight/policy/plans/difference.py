@@ -59,7 +59,7 @@ class VersionChange:
 
 @dataclass(frozen=True, slots=True)
 class ObjectChange:
-    """An object that is added, changed, or removed."""
+    """An object that is added, changed, removed, or moved to another component."""
 
     kind: str
     name: str
@@ -166,11 +166,15 @@ def compare_with_plan(running: Sequence[Footprint], plan: Plan, *, before: str, 
         values += [(name, pointer) for pointer in _changed_values(old_footprint, becomes)]
         if name not in unstable:
             objects += changed_objects(old_footprint, becomes)
+    objects = list(_with_moves(objects, old, new))
+    existing = _owners(old).keys()
     return PlanDifference(
         workloads=tuple(
             identity.replace("/", " ", 1)
             for name, part in sorted(new.items())
-            for identity in sorted(part.workloads - (old[name].objects.keys() if name in old else frozenset()))
+            for identity in sorted(
+                part.workloads - existing - (old[name].objects.keys() if name in old else frozenset())
+            )
             if identity not in _tests(part)
         ),
         images=tuple(sorted({i for p in new.values() for i in p.images} - {i for p in old.values() for i in p.images})),
@@ -190,6 +194,33 @@ def compare_with_plan(running: Sequence[Footprint], plan: Plan, *, before: str, 
         first=not running,
         steps=tuple(f"step {step.name}, taken by others ({step.role}): {step.description}" for step in plan.steps),
     )
+
+
+def _with_moves(
+    changes: Iterable[ObjectChange], old: Mapping[str, Footprint], new: Mapping[str, Footprint]
+) -> Iterator[ObjectChange]:
+    """The changes, with one instead of two for an object that is handed over to another component."""
+    before, after = _owners(old), _owners(new)
+    reported: set[str] = set()
+    for change in changes:
+        identity = f"{change.kind}/{change.name}"
+        source, destination = before.get(identity), after.get(identity)
+        if source is None or destination is None or source.name == destination.name:
+            yield change
+        elif identity not in reported:
+            reported.add(identity)
+            states = [(part.objects[identity], part.secret_data.get(identity)) for part in (source, destination)]
+            moved = f"moved to {destination.name}"
+            yield ObjectChange(change.kind, change.name, moved if states[0] == states[1] else f"changed and {moved}")
+
+
+def _owners(parts: Mapping[str, Footprint]) -> Mapping[str, Footprint]:
+    """By ``Kind/name``: the component of each object that is no hook."""
+    return {
+        identity: part
+        for part in parts.values()
+        for identity in part.objects.keys() - {f"{hook.kind}/{hook.name}" for hook in part.hooks}
+    }
 
 
 def _reach(
@@ -239,9 +270,11 @@ def _tests(footprint: Footprint | None) -> frozenset[str]:
 
 
 def _host_access(old: Mapping[str, Footprint], new: Mapping[str, Footprint]) -> Iterator[str]:
+    owners = _owners(old)
     for name, part in sorted(new.items()):
         for identity, access in sorted(part.host_access.items()):
-            before = old[name].host_access.get(identity, {}) if name in old else {}
+            owner = owners.get(identity) or old.get(name)
+            before = owner.host_access.get(identity, {}) if owner is not None else {}
             added = sorted(access_name for access_name, digest in access.items() if before.get(access_name) != digest)
             if added:
                 yield f"{identity.replace('/', ' ', 1)} ({', '.join(added)})"

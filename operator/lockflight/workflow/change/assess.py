@@ -12,8 +12,9 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Activity
 from lockflight.api.changerequest import MAX_ALL_CHANGES, ChangePlan, ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.api.removals import Removal
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.policy.changes import risk as policy
 from lockflight.policy.changes.risk import (
@@ -45,6 +46,7 @@ from lockflight.policy.plans.difference import (
     running_version,
     whole_changes,
 )
+from lockflight.policy.plans.removals import worst_first
 from lockflight.policy.plans.stand_ins import restore_secrets, scalars
 from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
 from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
@@ -65,6 +67,7 @@ from lockflight.workflow.gather.snapshot import changes_with_debts, orphaned_pro
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of
+from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.rendering import redact, render
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -95,12 +98,17 @@ class Assessment:
     """In an environment with several clusters: the assessment of each. The fields above combine them where they can."""
     immutable: tuple[ImmutableChange, ...] = ()
     """The objects that cannot be updated, in any cluster."""
+    removals: tuple[Removal, ...] = ()
+    """What it and its rollback remove, in any cluster."""
 
     @property
     def targets(self) -> tuple[PatternTarget, ...]:
         """The form in which a StandardChange is matched with it, for each cluster."""
         each = tuple(self.by_cluster.values()) or (self,)
-        return tuple(PatternTarget(a.environment, a.application, a.delta, a.risk.level, a.risk.unhealthy) for a in each)
+        return tuple(
+            PatternTarget(a.environment, a.application, a.delta, a.risk.level, a.risk.unhealthy, a.risk.deleted_data)
+            for a in each
+        )
 
 
 async def assess(
@@ -176,6 +184,7 @@ def _combine(
         first=not recorded and all(a.first for a in rows.values()),
         by_cluster=rows,
         immutable=tuple(dict.fromkeys(change for a in rows.values() for change in a.immutable))[:MAX_REPLACED],
+        removals=worst_first(removal for a in rows.values() for removal in a.removals),
     )
 
 
@@ -191,7 +200,7 @@ async def _assess_target(
 ) -> Assessment | PlanProblem:
     stack, application = environment.metadata.namespace, release.spec.application
     namespace, tier = environment.target_namespace(application), environment.spec.tier
-    revisions = await _read_revisions(deps, release, environment.metadata.name, namespace)
+    revisions = await read_revisions(deps, release, environment.metadata.name, namespace)
     try:
         if not removes:
             allowed = await secrets_allowed(deps, release, environment, effective)
@@ -214,7 +223,13 @@ async def _assess_target(
     tiers = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, stack)}
     running_revisions = () if isinstance(revisions, PlanProblem) else revisions
     immutable = await find_immutable_changes(deps, release, planned, running_revisions, fresh=False)
+    is_rollback = goes_back(running_version(running_revisions), release.spec.version)
+    action = Action.REMOVE if removes else Action.ROLLBACK if is_rollback else Action.DEPLOY
+    removals = await find_removals(deps, release, planned, running_revisions, action, fresh=False)
+    if isinstance(removals, PlanProblem):
+        difference, removals = difference if isinstance(difference, str) else removals.message, ()
     facts = Facts(
+        removals=removals,
         immutable=immutable,
         digest_version=planned.plan.digest_version,
         tier=tier,
@@ -237,13 +252,15 @@ async def _assess_target(
         release=release,
         planned=planned,
         revisions=running_revisions,
+        removals=removals,
         immutable=immutable,
     )
 
 
-async def _read_revisions(
+async def read_revisions(
     deps: Deps, release: Release, environment: str, namespace: str
 ) -> tuple[Revision, ...] | PlanProblem:
+    """The Helm revisions of the release's application, for display."""
     try:
         revisions = await helm_revisions(
             deps,

@@ -451,8 +451,10 @@ def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessme
     before = next((plan for plan in change.status.plans if plan.environment == assessment.environment), None)
     if before is not None and assessment.environment in used_environments(change) and not change.spec.removes:
         kept_fields = {"base": before.base, "risk": before.risk, "risk_reasons": before.risk_reasons}
-        return row.with_fields(**kept_fields, summary=before.summary, immutable=before.immutable)
-    row = row.with_fields(immutable=assessment.immutable)
+        return row.with_fields(
+            **kept_fields, summary=before.summary, immutable=before.immutable, removals=before.removals
+        )
+    row = row.with_fields(immutable=assessment.immutable, removals=assessment.removals or None)
     if not controlled:
         return row.with_fields(base=assessment.base)
     reasons_ = tuple(text[:512] for text in assessment.risk.reasons[:16])

@@ -65,6 +65,7 @@ from lockflight.workflow.gather.tools import find_tool_problem
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import CHART_UNAVAILABLE, plan_for, plan_from_history, planned_removal
+from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, Key
@@ -429,6 +430,8 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
     if snapshot.promotion.status.execution is None:
         immutable = await find_immutable_changes(deps, release, plan, revisions, fresh=read_again)
         snapshot = replace(snapshot, immutable=immutable, tool_problem=await find_tool_problem(deps, snapshot, plan))
+        removals = await find_removals(deps, release, plan, revisions, snapshot.promotion.spec.action, fresh=read_again)
+        snapshot = replace(snapshot, removals=removals)
     return Gathered(replace(snapshot, plan=plan.plan, data_labels=data_labels), plan)
 
 

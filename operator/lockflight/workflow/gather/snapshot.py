@@ -448,5 +448,6 @@ def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
         ladder=last.ladder,
         data_labels=last.data_labels,
         immutable=last.immutable,
+        removals=last.removals,
         running_releases=last.running_releases,
     )

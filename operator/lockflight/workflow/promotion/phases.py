@@ -186,7 +186,8 @@ def status_with_gates(
         for v in verdicts
     )
     if isinstance(snapshot.plan, Plan):
-        return status.with_fields(gates=gates, plan=plan_status(snapshot.plan))
+        removals = snapshot.removals if isinstance(snapshot.removals, tuple) else None
+        return status.with_fields(gates=gates, plan=plan_status(snapshot.plan).with_fields(removals=removals or None))
     # Between two clusters, the plan says what was deployed to the first one.
     return status.with_fields(gates=gates, plan=status.plan if status.waves else None)
 

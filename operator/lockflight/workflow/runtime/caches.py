@@ -8,8 +8,9 @@ from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from lockflight.api import reasons
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.memory import MIB
 from lockflight.memory.caches import Packed, SizedCache
@@ -45,6 +46,16 @@ class ImmutableCheck:
 
 
 @dataclass(frozen=True, slots=True)
+class RemovalCheck:
+    """What a plan removes while these revisions are in place."""
+
+    revisions: tuple[Revision, ...]
+    removals: tuple[Removal, ...]
+    until: datetime | None
+    """None if the result does not depend on live objects."""
+
+
+@dataclass(frozen=True, slots=True)
 class Planned:
     """A plan with everything that is needed to execute it: values and chart by component."""
 
@@ -66,6 +77,8 @@ class Planned:
     """By version: the digest that an earlier computation gives, once somebody has asked for it."""
     unsupported: str = ""
     """Why the environment's tool cannot deploy it."""
+    removal_checks: dict[Action, RemovalCheck] = field(default_factory=dict, compare=False)
+    """By action: the last check, kept for as long as the plan."""
 
 
 def helm_job(

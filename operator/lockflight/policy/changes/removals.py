@@ -1,0 +1,73 @@
+"""What people read about the data that a promotion deletes or keeps: the same words in every place."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.removals import MAX_DELETE_DATA, Effect, Removal
+from lockflight.policy.plans.difference import join_names
+
+_MAX_NAMED: Final = 8
+_MAX_OPTIONS: Final = 32
+_DELETES: Final = "deletes data"
+_TOPICS: Final[Mapping[Effect, str]] = {
+    Effect.NOT_ALLOWED: _DELETES,
+    Effect.DELETED: _DELETES,
+    Effect.ALLOWED: "may delete data",
+    Effect.DELETED_BY_ROLLBACK: "a rollback deletes data",
+    Effect.KEPT: "leaves data behind",
+    Effect.KEPT_BY_ROLLBACK: "a rollback leaves data behind",
+    Effect.REMOVED_BY_ROLLBACK: "a rollback removes",
+}
+LOSSES: Final = frozenset({Effect.NOT_ALLOWED, Effect.DELETED, Effect.ALLOWED, Effect.DELETED_BY_ROLLBACK})
+"""What nobody may miss who decides on a change."""
+
+
+def describe_removals(
+    removals: Iterable[Removal] | None, effects: Collection[Effect], limit: int = MAX_DELETE_DATA
+) -> Iterator[tuple[str, str]]:
+    """A topic, such as "deletes data", with up to ``limit`` of its objects, for each of ``effects`` that occurs."""
+    names: dict[str, list[str]] = {}
+    for removal in removals or ():
+        if removal.effect in effects:
+            names.setdefault(_TOPICS[removal.effect], []).append(str(removal))
+    return ((topic, join_names(objects, limit)) for topic, objects in names.items())
+
+
+def data_losses(
+    change: ChangeRequest, limit: int = MAX_DELETE_DATA, stack: str | None = None
+) -> Iterator[tuple[str, str]]:
+    """Such as "Deletes data in production", with the objects. Of a bulk change only those of ``stack``, if given."""
+    for plan in change.status.plans:
+        if stack is None or plan.environment.startswith(f"{stack}/"):
+            for topic, names in describe_removals(plan.removals, LOSSES, limit):
+                yield f"{topic.capitalize()} in {plan.environment}", names
+
+
+def removal_notes(removals: Collection[Removal] | None) -> Iterator[str]:
+    """What neither ``data_losses`` nor the changed objects show, and why a promotion will not start."""
+    harmless = (Effect.KEPT, Effect.KEPT_BY_ROLLBACK, Effect.REMOVED_BY_ROLLBACK)
+    if refusal := describe_refusal(removals):
+        yield f"The promotion will not start, because {refusal}"
+    yield from (f"{topic.capitalize()}: {names}" for topic, names in describe_removals(removals, harmless))
+
+
+def deleted_data(removals: Iterable[Removal]) -> str:
+    """Such as "deletes data: PersistentVolumeClaim uploads"; empty if the promotion deletes none."""
+    names = join_names((str(each) for each in removals if each.deletes_data), _MAX_NAMED)
+    return f"{_DELETES}: {names}" if names else ""
+
+
+def describe_refusal(removals: Iterable[Removal] | None) -> str:
+    """Why the release cannot be deployed, and what to do; empty if it names all the data that it deletes."""
+    deleting = [each for each in removals or () if each.deletes_data]
+    unnamed = [each for each in deleting if each.effect is Effect.NOT_ALLOWED]
+    if not unnamed:
+        return ""
+    names = list(dict.fromkeys(each.object for each in deleting))
+    options = " ".join(f"--delete-data {name}" for name in names[:_MAX_OPTIONS])
+    more = f", and likewise for {len(names) - _MAX_OPTIONS} more" if len(names) > _MAX_OPTIONS else ""
+    return (
+        f"the release {deleted_data(unnamed)}: create a release that keeps this data, or one that may delete it, "
+        f"with the options {options}{more}"
+    )

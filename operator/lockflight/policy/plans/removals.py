@@ -1,0 +1,314 @@
+"""Finds what a promotion and its rollback remove, and what that does to data.
+
+First the manifests are compared, which gives the objects to look at. Then the live ones decide.
+"""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+from lockflight.api.common import GROUP
+from lockflight.api.promotion import Action
+from lockflight.api.removals import MAX_DELETE_DATA, MAX_DETAIL, MAX_HARMLESS, MAX_NAME, Effect, Removal
+from lockflight.policy.live.facts import autoscaled, ref_of
+from lockflight.policy.plans.approved_objects import Manifest, Objects, identity_of
+from lockflight.policy.plans.data_objects import (
+    KINDS_WITH_DATA,
+    claim_templates,
+    deletes_claims,
+    field_of,
+    has_keys,
+    keys_of_others,
+    object_name,
+)
+from lockflight.policy.plans.definitions import is_definition
+from lockflight.policy.plans.difference import join_names
+from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.terms.plan import Ref
+
+_Identity = tuple[str, str]
+"""API group, and the name in the form of ``object_name``."""
+
+_SPARED: Final = f"{GROUP}/spared"
+"""Marks an object that the operator has told Helm to keep, in order to delete it later."""
+_AUTOSCALERS: Final = ("HorizontalPodAutoscaler", "ScaledObject")
+_MAX_REPLICAS: Final = 100_000
+_DELETE_POLICY: Final = "helm.sh/hook-delete-policy"
+_BEFORE, _AFTER = "before-hook-creation", "hook-succeeded"
+
+
+@dataclass(frozen=True, slots=True)
+class InPlace:
+    """The objects of a revision that may be live."""
+
+    objects: Objects
+    by_tool: bool = False
+    """Argo CD or Flux applied them, which never delete a CRD."""
+    is_leftover: bool = False
+    """The revision failed after the deployed one. The data that only it has stays, unless the release names it."""
+
+
+@dataclass(frozen=True, slots=True)
+class ToApply:
+    """The objects of a planned component, with its hooks."""
+
+    objects: Objects
+    is_upgrade: bool
+
+
+@dataclass(frozen=True, slots=True)
+class LiveData:
+    """What was read of the target."""
+
+    objects: Mapping[Ref, Manifest]
+    """Those of ``Transition.suspects`` that exist, and the StatefulSets that own one of ``claims``."""
+    claims: Objects = ()
+    """The metadata of all claims, if a custom resource is removed."""
+
+
+@dataclass(frozen=True)
+class Transition:
+    """What runs in a target, and what is to run there."""
+
+    target: str
+    action: Action
+    running: Sequence[InPlace]
+    """For each Helm release, the deployed revision comes first."""
+    planned: Sequence[ToApply]
+    allowed: Collection[str]
+    """The objects whose data may be deleted."""
+
+    @cached_property
+    def suspects(self) -> tuple[Manifest, ...]:
+        """The objects for which it depends on the live one whether data is lost."""
+        dropped = (obj for obj, _ in self._dropped if _may_hold_data(obj))
+        shrinking = (new for _, new in self._staying if deletes_claims(new, "whenScaled"))
+        return (*dropped, *self._recreated_hooks, *shrinking)
+
+    @property
+    def drops_custom_resources(self) -> bool:
+        """Whether it removes an object that an operator may have made the owner of claims."""
+        return any(_is_custom(obj) for obj, _ in self._dropped)
+
+    def removals(self, live: LiveData) -> tuple[Removal, ...]:
+        """All that it and its rollback remove, the worst first."""
+        found = [
+            *(removal for obj, source in self._dropped if (removal := self._of_dropped(obj, source, live))),
+            *(removal for hook in self._recreated_hooks if (removal := self._of_hook(hook, live))),
+            *(removal for old, new in self._staying for removal in self._of_stateful_set(old, new, live)),
+            *(self._of_rollback() if self.action is Action.DEPLOY else ()),
+        ]
+        return worst_first((*found, *(_removal(name, Effect.ALLOWED) for name in self.allowed)))
+
+    def _identity(self, obj: Manifest) -> _Identity:
+        return identity_of(obj)[0], object_name(obj, self.target)
+
+    @cached_property
+    def _before(self) -> Mapping[_Identity, tuple[Manifest, InPlace]]:
+        found: dict[_Identity, tuple[Manifest, InPlace]] = {}
+        for source in self.running:
+            for obj in source.objects:
+                if not is_hook(obj):
+                    found.setdefault(self._identity(obj), (obj, source))
+        return found
+
+    @cached_property
+    def _after(self) -> Mapping[_Identity, Manifest]:
+        """Of all components together: an object that moves to another one is handed over."""
+        return {self._identity(obj): obj for part in self.planned for obj in part.objects if not is_hook(obj)}
+
+    @cached_property
+    def _dropped(self) -> Sequence[tuple[Manifest, InPlace]]:
+        return [each for identity, each in self._before.items() if identity not in self._after]
+
+    @cached_property
+    def _staying(self) -> Sequence[tuple[Manifest, Manifest]]:
+        """The StatefulSets with volumes that stay in the release: as they run, and as planned."""
+        pairs = ((old, self._after.get(identity)) for identity, (old, _) in self._before.items())
+        return [(old, new) for old, new in pairs if new is not None and claim_templates(old)]
+
+    @cached_property
+    def _recreated_hooks(self) -> Sequence[Manifest]:
+        """The hooks that may hold data, and that Helm deletes when they run. It never does that to a CRD."""
+        hooks = (obj for part in self.planned for obj in part.objects if _runs(obj, is_upgrade=part.is_upgrade))
+        return [
+            hook
+            for hook in hooks
+            if self.action is Action.DEPLOY
+            and _may_hold_data(hook)
+            and not is_definition(hook)
+            and _delete_policies(hook) & {_BEFORE, _AFTER}
+        ]
+
+    def _live(self, obj: Manifest, live: LiveData) -> Manifest | None:
+        return live.objects.get(ref_of(obj, self.target))
+
+    def _keys_of_others(self, obj: Manifest, current: Manifest) -> list[str]:
+        """The keys that neither ``obj`` nor any running revision has."""
+        recorded = (each for source in self.running for each in source.objects if each.get("kind") == obj.get("kind"))
+        same = [each for each in recorded if self._identity(each) == self._identity(obj)]
+        return sorted(set.intersection(*(set(keys_of_others(each, current)) for each in (obj, *same))))
+
+    def _data_in(self, obj: Manifest, current: Manifest, live: LiveData) -> str | None:
+        """The data that goes with the object: empty for the object itself, None if there is none."""
+        if obj.get("kind") in KINDS_WITH_DATA:
+            return "all objects of this kind" if is_definition(obj) else ""
+        if deletes_claims(current, "whenDeleted"):
+            return "its volumes"
+        if has_keys(obj) and (keys := self._keys_of_others(obj, current)):
+            return f"keys that others wrote: {join_names(keys, 5)}"
+        if _is_custom(obj) and ref_of(obj, self.target).namespace == "" and (claims := _claims_of(obj, live)):
+            return f"its volumes: {join_names(claims, 5)}"
+        return None
+
+    def _deletion(self, name: str, detail: str) -> Removal:
+        if self.action is not Action.DEPLOY:
+            return _removal(name, Effect.KEPT, detail)
+        return _removal(name, Effect.DELETED if name in self.allowed else Effect.NOT_ALLOWED, detail)
+
+    def _of_dropped(self, obj: Manifest, source: InPlace, live: LiveData) -> Removal | None:
+        name, current = object_name(obj, self.target), self._live(obj, live) if _may_hold_data(obj) else obj
+        if current is None:
+            return None
+        data, is_named = self._data_in(obj, current, live), name in self.allowed
+        asks_to_keep = (_asks_to_keep(obj), _asks_to_keep(current))
+        # Helm reads the annotation from the live object in an upgrade, and from its record when it uninstalls.
+        is_kept = all(asks_to_keep) if is_named else any(asks_to_keep) or (source.is_leftover and data is not None)
+        if is_kept or (source.by_tool and is_definition(obj) and not is_named):
+            return None if data is None else _removal(name, Effect.KEPT, data)
+        if data is not None:
+            return self._deletion(name, data)
+        if claim_templates(obj):
+            return _removal(name, Effect.KEPT, "its volumes")
+        # Others may still write to it, so approvers have to see whatever the release names.
+        return _removal(name, Effect.DELETED if is_named else Effect.REMOVED)
+
+    def _of_hook(self, hook: Manifest, live: LiveData) -> Removal | None:
+        current = self._live(hook, live)
+        # What a hook deletes once it has succeeded is only there because an earlier run failed.
+        if current is None or (is_hook(current) and _AFTER in _delete_policies(current)):
+            return None
+        data = self._data_in(hook, current, live)
+        if data is None:
+            return None
+        return self._deletion(object_name(hook, self.target), f"a hook that Helm deletes{data and f'; {data}'}")
+
+    def _of_stateful_set(self, old: Manifest, new: Manifest, live: LiveData) -> Iterator[Removal]:
+        name, current = object_name(new, self.target), self._live(new, live)
+        if unused := [template for template in claim_templates(old) if template not in claim_templates(new)]:
+            yield _removal(name, Effect.KEPT, f"the volumes of {join_names(unused, 5)}, which its pods no longer get")
+        before, after = ([obj for obj, _ in self._before.values()], self._after.values())
+        if current is not None and deletes_claims(new, "whenScaled"):
+            has_foreign_autoscaler = autoscaled(current) and not _has_autoscaler(old, before)
+            is_autoscaled = has_foreign_autoscaler or _has_autoscaler(new, after)
+            if detail := _volumes_scaled_away(old, current, new, is_autoscaled=is_autoscaled):
+                # Kubernetes deletes them, so a rollback cannot keep them.
+                is_allowed = name in self.allowed or self.action is not Action.DEPLOY
+                yield _removal(name, Effect.DELETED if is_allowed else Effect.NOT_ALLOWED, detail)
+        goes_back = self.action is Action.DEPLOY and deletes_claims(old, "whenScaled")
+        if goes_back and (detail := _volumes_scaled_away(new, new, old, is_autoscaled=_has_autoscaler(old, before))):
+            yield _removal(name, Effect.DELETED_BY_ROLLBACK, detail)
+
+    def _of_rollback(self) -> Iterator[Removal]:
+        """What the release adds. Helm's record lacks the CRDs of a chart's folder crds, and all CRDs stay anyway."""
+        deployed = {identity for identity, (_, source) in self._before.items() if not source.is_leftover}
+        for identity, obj in self._after.items():
+            if identity in deployed or is_definition(obj):
+                continue
+            if obj.get("kind") in KINDS_WITH_DATA or claim_templates(obj):
+                yield _removal(identity[1], Effect.KEPT_BY_ROLLBACK, "its volumes" if claim_templates(obj) else "")
+            elif self.running and not _asks_to_keep(obj):
+                yield _removal(identity[1], Effect.REMOVED_BY_ROLLBACK)
+
+
+def worst_first(removals: Iterable[Removal]) -> tuple[Removal, ...]:
+    """Without duplicates, and as many as a status holds."""
+    ordered = sorted(set(removals), key=lambda each: (list(Effect).index(each.effect), each.object, each.detail or ""))
+    deleting = [each for each in ordered if each.deletes_data]
+    deleted = {each.object for each in deleting}
+    allowed = [each for each in ordered if each.effect is Effect.ALLOWED and each.object not in deleted]
+    harmless = [each for each in ordered if not each.deletes_data and each.effect is not Effect.ALLOWED]
+    return (*(deleting + allowed)[:MAX_DELETE_DATA], *harmless[:MAX_HARMLESS])
+
+
+def owning_stateful_sets(claims: Objects) -> tuple[Ref, ...]:
+    """The StatefulSets with which claims would be deleted. A custom resource may own those in turn."""
+    owners = (owner for claim in claims for owner in _owners(claim) if owner[:2] == ("apps", "StatefulSet"))
+    return tuple(dict.fromkeys(_stateful_set(name) for _, _, name in owners))
+
+
+def _stateful_set(name: str) -> Ref:
+    return Ref("apps/v1", "StatefulSet", name)
+
+
+def _claims_of(obj: Manifest, live: LiveData) -> list[str]:
+    """The names of the claims that Kubernetes deletes with the object."""
+
+    def owners(claim: Manifest) -> set[tuple[str, str, str]]:
+        between = (live.objects.get(ref) for ref in owning_stateful_sets([claim]))
+        return _owners(claim).union(*(_owners(each) for each in between if each is not None))
+
+    return sorted(identity_of(claim)[2] for claim in live.claims if identity_of(obj) in owners(claim))
+
+
+def _owners(obj: Manifest) -> set[tuple[str, str, str]]:
+    references = field_of(obj, "metadata", "ownerReferences") or ()
+    return {identity_of({**each, "metadata": {"name": each.get("name")}}) for each in references}
+
+
+def _removal(name: str, effect: Effect, detail: str = "") -> Removal:
+    return Removal(object=name[:MAX_NAME], effect=effect, detail=detail[:MAX_DETAIL] or None)
+
+
+def _may_hold_data(obj: Manifest) -> bool:
+    is_named = bool(field_of(obj, "metadata", "name"))
+    return is_named and (obj.get("kind") in KINDS_WITH_DATA or has_keys(obj) or bool(claim_templates(obj)))
+
+
+def _is_custom(obj: Manifest) -> bool:
+    group = identity_of(obj)[0]
+    return "." in group and not group.endswith(".k8s.io")
+
+
+def _annotation(obj: Manifest, name: str) -> str:
+    return str(field_of(obj, "metadata", "annotations", name) or "")
+
+
+def _asks_to_keep(obj: Manifest) -> bool:
+    return _annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep" and not _annotation(obj, _SPARED)
+
+
+def _words(obj: Manifest, name: str) -> set[str]:
+    return {word.strip().lower() for word in _annotation(obj, name).split(",")} - {""}
+
+
+def _runs(obj: Manifest, *, is_upgrade: bool) -> bool:
+    action = "upgrade" if is_upgrade else "install"
+    return bool(_words(obj, "helm.sh/hook") & {f"pre-{action}", f"post-{action}"})
+
+
+def _delete_policies(hook: Manifest) -> set[str]:
+    return _words(hook, _DELETE_POLICY) or {_BEFORE}
+
+
+def _has_autoscaler(workload: Manifest, objects: Iterable[Manifest]) -> bool:
+    targets = (field_of(obj, "spec", "scaleTargetRef") or {} for obj in objects if obj.get("kind") in _AUTOSCALERS)
+    return any((target.get("kind"), target.get("name")) == identity_of(workload)[1:] for target in targets)
+
+
+def _volumes_scaled_away(recorded: Manifest, current: Manifest, planned: Manifest, *, is_autoscaled: bool) -> str:
+    """The volumes of the pods that a StatefulSet no longer has once ``planned`` is applied; empty if there are none."""
+    running, wanted = field_of(current, "spec", "replicas"), field_of(planned, "spec", "replicas")
+    is_unmanaged = wanted is None and field_of(recorded, "spec", "replicas") is None
+    if is_unmanaged or (is_autoscaled and wanted != 0):
+        wanted = running
+    before, after = _ordinals(current, running), _ordinals(planned, wanted)
+    gone = (f"{identity_of(planned)[2]}-{number}" for number in before if number not in after)
+    return f"the volumes of pods {pods}" if (pods := join_names(gone, 5)) else ""
+
+
+def _ordinals(stateful_set: Manifest, replicas: object) -> range:
+    first = field_of(stateful_set, "spec", "ordinals", "start")
+    start = first if isinstance(first, int) else 0
+    return range(start, start + min(replicas if isinstance(replicas, int) else 1, _MAX_REPLICAS))

@@ -1,0 +1,112 @@
+"""Read what decides which objects and data a promotion removes: Helm's records, and a few live objects."""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.promotion import Action
+from lockflight.api.release import Release
+from lockflight.api.removals import Removal
+from lockflight.policy.environments.revisions import revision_for_charts
+from lockflight.policy.environments.targets import obsolete_helm_releases
+from lockflight.policy.live.facts import ref_of
+from lockflight.policy.plans.approved_objects import Manifest, Objects
+from lockflight.policy.plans.data_objects import KINDS_WITH_DATA, allowed_deletions
+from lockflight.policy.plans.immutable import revisions_in_place
+from lockflight.policy.plans.removals import InPlace, LiveData, ToApply, Transition, owning_stateful_sets
+from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
+from lockflight.ports.errors import PortError, RefusedError
+from lockflight.workflow.runtime.caches import Planned, RemovalCheck
+from lockflight.workflow.runtime.deps import Deps
+
+_CACHE_FOR: Final = timedelta(seconds=30)
+"""How long a result is used that depends on live objects."""
+
+
+async def find_removals(
+    deps: Deps, release: Release, planned: Planned, revisions: tuple[Revision, ...], action: Action, *, fresh: bool
+) -> tuple[Removal, ...] | PlanProblem:
+    """What the promotion and its rollback remove. Only a deployment has to wait if that cannot be found out."""
+    if any(component.name not in planned.approved for component in planned.plan.components):
+        # A rollback whose charts are gone.
+        return ()
+    in_place, now = _revisions_to_compare(deps, release, planned, revisions), deps.clock.now()
+    last = planned.removal_checks.get(action)
+    if last is not None and last.revisions == in_place and (last.until is None or (not fresh and now < last.until)):
+        return last.removals
+    target = planned.plan.namespace
+    try:
+        running = await _read_records(deps, release, target, in_place)
+        to_apply = await asyncio.to_thread(_to_apply, planned, revisions)
+        transition = Transition(target, action, running, to_apply, allowed_deletions(release, action))
+        removals = transition.removals(await _read_live(deps, transition))
+    except PortError as error:
+        message = f"it is not known whether the release deletes data in {target}: {error}"
+        return PlanProblem(reasons.CANNOT_EVALUATE, message) if action is Action.DEPLOY else ()
+    depends_on_live = transition.suspects or transition.drops_custom_resources
+    planned.removal_checks[action] = RemovalCheck(in_place, removals, now + _CACHE_FOR if depends_on_live else None)
+    return removals
+
+
+def _revisions_to_compare(
+    deps: Deps, release: Release, planned: Planned, revisions: Sequence[Revision]
+) -> tuple[Revision, ...]:
+    """Those that may be live, of the Helm releases that the promotion changes or uninstalls."""
+    releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
+    names = [each.helm_release for each in planned.plan.removes] or [
+        *(each.helm_release for each in planned.plan.components),
+        *obsolete_helm_releases(revisions, release, releases),
+    ]
+    in_place = (revision for name in names for revision in revisions_in_place(revisions, name))
+    return tuple(revision for revision in in_place if revision.status is not HelmStatus.UNINSTALLED)
+
+
+async def _read_records(deps: Deps, release: Release, target: str, in_place: Sequence[Revision]) -> list[InPlace]:
+    """Without records that cannot be read: Helm cannot delete anything because of them."""
+    deployed = {each.helm_release for each in in_place if each.status is HelmStatus.DEPLOYED}
+    upgraded = deployed & release.spec.helm_releases()
+    return [
+        InPlace(
+            recorded.objects,
+            by_tool=revision.tool is not None,
+            is_leftover=revision.helm_release in upgraded and revision.status is not HelmStatus.DEPLOYED,
+        )
+        for revision in in_place
+        if (recorded := await deps.revision_cache.recorded(deps.helm, target, revision)) is not None
+    ]
+
+
+def _to_apply(planned: Planned, revisions: tuple[Revision, ...]) -> list[ToApply]:
+    numbers = {each.name: revision_for_charts(revisions, each.helm_release) for each in planned.plan.components}
+    return [ToApply(planned.approved[name].of(number).planned, number > 1) for name, number in numbers.items()]
+
+
+async def _read_live(deps: Deps, transition: Transition) -> LiveData:
+    target, by_kind = transition.target, defaultdict[str, dict[Ref, Manifest]](dict)
+    for obj in transition.suspects:
+        by_kind[str(obj.get("kind"))][ref_of(obj, target)] = obj
+    claims, owners = await _read_claims(deps, target) if transition.drops_custom_resources else ((), {})
+    found = await asyncio.gather(*(_read_kind(deps, target, kind, objects) for kind, objects in by_kind.items()))
+    return LiveData({**owners, **{ref: obj for of_kind in found for ref, obj in of_kind.items()}}, claims)
+
+
+async def _read_kind(deps: Deps, target: str, kind: str, objects: Mapping[Ref, Manifest]) -> Mapping[Ref, Manifest]:
+    """The live objects. If the deployer may not read them, they count as being what the manifests say."""
+    try:
+        if kind in KINDS_WITH_DATA:
+            return await deps.target.metadata(target, tuple(objects))
+        return (await deps.target.live(target, tuple(objects), pods=False)).objects
+    except RefusedError:
+        return objects
+
+
+async def _read_claims(deps: Deps, target: str) -> tuple[Objects, Mapping[Ref, Manifest]]:
+    """The metadata of all claims, and of the StatefulSets that own them; none if the deployer may not list them."""
+    try:
+        claims = await deps.target.claims(target)
+        return claims, await deps.target.metadata(target, owning_stateful_sets(claims))
+    except RefusedError:
+        return (), {}
