@@ -54,6 +54,9 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
             for number in component.numbers:
                 numbers = plans.setdefault(component.helm_release, {})
                 numbers[number] = promotion.metadata.uid if forward and numbers.get(number) != "" else ""
+                if component.state != "Pending":
+                    # After an uninstall, the number is that of another revision.
+                    contents.pop((component.helm_release, number), None)
             if component.contents is not None:
                 contents[component.helm_release, component.revision] = component.contents
     for target in targets:
