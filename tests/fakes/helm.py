@@ -255,7 +255,9 @@ class FakeHelm:
         again = replace(target.revision, revision=_next(history), status=HelmStatus.PENDING_ROLLBACK)
         return await self._add_revision(namespace, replace(target, revision=again))
 
-    async def uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
+    async def uninstall(
+        self, namespace: str, helm_release: str, timeout: timedelta, *, options: ApplyOptions = DEFAULT_OPTIONS
+    ) -> HelmResult:
         self.reach(namespace)
         self.calls.append(("uninstall", helm_release))
         if helm_release in self._failures:

@@ -130,7 +130,9 @@ class FaultyHelm(FakeHelm):
         )
         return await self.faults.around(f"rollback {helm_release}", call, lambda: self._half(helm_release, call()))
 
-    async def uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
+    async def uninstall(
+        self, namespace: str, helm_release: str, timeout: timedelta, *, options: ApplyOptions = DEFAULT_OPTIONS
+    ) -> HelmResult:
         async def half() -> None:
             self.mark(namespace, helm_release, HelmStatus.UNINSTALLING)
 

@@ -35,6 +35,7 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 	// The helm program does not have these.
 	unawaited := flags.StringArray("no-wait-for", nil, "")
 	ignoreUnknownFields := flags.Bool("ignore-unknown-fields", false, "")
+	mayDelete := flags.StringArray("may-delete", nil, "")
 	apis := flags.String("apis", "", "")
 	if err := parse(flags, args, count); err != nil {
 		return nil, err
@@ -55,7 +56,7 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 	configuration.RESTClientGetter = s
 	client := &kubeClient{
 		Client: kube.New(s), clients: clients, session: s, history: revisions,
-		unawaited: *unawaited, ignoreUnknownFields: *ignoreUnknownFields,
+		unawaited: *unawaited, ignoreUnknownFields: *ignoreUnknownFields, data: protection{mayDelete: *mayDelete},
 	}
 	client.Namespace = s.namespace
 	revisions.prepare, revisions.onlyRecorded = client.clearFailures, true
@@ -126,7 +127,7 @@ func upgrade(s *session, args []string) (string, error) {
 			configuration.Capabilities = nil
 		}
 		result, err := first.RunWithContext(ctx, loaded, given)
-		return describeRevision(result), err
+		return describeRevision(result) + describeKept(configuration), err
 	}
 	if err != nil {
 		return "", err
@@ -142,7 +143,7 @@ func upgrade(s *session, args []string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("UPGRADE FAILED: %w", err)
 	}
-	return describeRevision(result), nil
+	return describeRevision(result) + describeKept(configuration), nil
 }
 
 // FirstInstall has the options of an upgrade, as far as `helm upgrade --install` hands them over.
@@ -200,7 +201,8 @@ func rollback(s *session, args []string) (string, error) {
 		return "", fmt.Errorf("could not convert revision to a number: %w", err)
 	}
 	client.Version = version
-	return "", client.Run(flags.Arg(0))
+	err = client.Run(flags.Arg(0))
+	return describeKept(configuration), err
 }
 
 // Uninstall does what `helm uninstall` does.
@@ -223,7 +225,7 @@ func uninstall(s *session, args []string) (string, error) {
 	}
 	client.WaitOptions = s.waitOptions()
 	_, err = client.Run(flags.Arg(0))
-	return "", err
+	return describeKept(configuration), err
 }
 
 // Test does what `helm test` does.

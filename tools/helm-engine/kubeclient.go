@@ -26,6 +26,7 @@ type kubeClient struct {
 	// Unawaited has patterns of the form KIND/NAME for objects that need not become ready.
 	unawaited           []string
 	ignoreUnknownFields bool
+	data                protection
 }
 
 // IsReachable needs no request: the next one shows it.
@@ -80,10 +81,11 @@ func (c *kubeClient) Create(objects kube.ResourceList, _ ...kube.ClientCreateOpt
 	if err := c.clearHooks(objects); err != nil {
 		return nil, err
 	}
+	c.noteNewHooks(objects)
 	return &kube.Result{Created: objects}, c.applier(nil, false).all(objects)
 }
 
-// Update applies objects without reading them first. Deletions are Helm's.
+// Update applies objects without reading them first. Deletions are Helm's, as far as they are allowed.
 func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.ClientUpdateOption) (*kube.Result, error) {
 	result := &kube.Result{Updated: target}
 	leftovers, err := c.leftovers(original, target)
@@ -100,8 +102,8 @@ func (c *kubeClient) Update(original, target kube.ResourceList, options ...kube.
 		return result, err
 	}
 	removed := slices.DeleteFunc(append(original.Difference(target), leftovers...), movedToFolder)
-	if len(removed) == 0 {
-		return result, nil
+	if removed, err = c.deletable(removed); err != nil || len(removed) == 0 {
+		return result, err
 	}
 	deleted, err := c.Client.Update(removed, kube.ResourceList{}, options...)
 	result.Deleted = deleted.Deleted
@@ -116,8 +118,11 @@ func (c *kubeClient) applier(original kube.ResourceList, migrate bool) *applier 
 // MovedToFolder tells that the operator has applied a CRD from the chart's folder crds. Helm would delete it, with all of
 // its objects, because the templates no longer have it.
 func movedToFolder(info *resource.Info) bool {
-	return kindOf(info) == "CustomResourceDefinition" && info.Get() == nil &&
-		contentOf(info).GetLabels()["lockflight.dev/manifest-digest"] != ""
+	if kindOf(info) != "CustomResourceDefinition" {
+		return false
+	}
+	live, err := readLive(info)
+	return err == nil && live.GetLabels()["lockflight.dev/manifest-digest"] != ""
 }
 
 func definesAPIs(objects kube.ResourceList) bool {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/fluxcd/cli-utils/pkg/kstatus/status"
@@ -18,9 +17,6 @@ import (
 // How long a Job or a pod may take to disappear.
 const hookDeletion = 2 * time.Minute
 
-// Deleting objects of these kinds deletes data, so it is never done in passing.
-var kindsWithData = []string{"CustomResourceDefinition", "Namespace", "PersistentVolume", "PersistentVolumeClaim"}
-
 // Leftovers returns the objects that failed revisions created and that the target does not have. Helm compares only with
 // the last deployed revision, and would leave them running.
 func (c *kubeClient) leftovers(original, target kube.ResourceList) (kube.ResourceList, error) {
@@ -31,7 +27,7 @@ func (c *kubeClient) leftovers(original, target kube.ResourceList) (kube.Resourc
 			return nil, err
 		}
 		for _, info := range objects.Difference(original).Difference(target).Difference(found) {
-			if !slices.Contains(kindsWithData, kindOf(info)) && belongsTo(failed, info) {
+			if c.owned(info) != nil {
 				found.Append(info)
 			}
 		}
@@ -39,14 +35,28 @@ func (c *kubeClient) leftovers(original, target kube.ResourceList) (kube.Resourc
 	return found, nil
 }
 
-// BelongsTo reads the live object, and tells whether Helm applied it for this release. The revision may have failed because
+// Owned returns the live object if Helm applied it for this release, and else nil. The revision may have failed because
 // the deployer must not touch it.
-func belongsTo(revision *releasev1.Release, info *resource.Info) bool {
-	if info.Get() != nil {
-		return false
+func (c *kubeClient) owned(info *resource.Info) *unstructured.Unstructured {
+	live, err := readLive(info)
+	if err != nil || !c.owns(live) {
+		return nil
 	}
-	owner := contentOf(info).GetAnnotations()
-	return owner["meta.helm.sh/release-name"] == revision.Name && owner["meta.helm.sh/release-namespace"] == revision.Namespace
+	return live
+}
+
+func (c *kubeClient) owns(live *unstructured.Unstructured) bool {
+	owner := live.GetAnnotations()
+	return owner["meta.helm.sh/release-name"] == c.history.name && owner["meta.helm.sh/release-namespace"] == c.Namespace
+}
+
+// ReadLive leaves the manifest in info as it is.
+func readLive(info *resource.Info) (*unstructured.Unstructured, error) {
+	object, err := helperFor(info).Get(info.Namespace, info.Name)
+	if err != nil {
+		return nil, err
+	}
+	return object.(*unstructured.Unstructured), nil
 }
 
 // ClearFailures removes what would make this action fail like the one before.
@@ -63,7 +73,11 @@ func (c *kubeClient) clearFailedJobs() error {
 			return err
 		}
 		jobs = append(jobs, objects.Difference(jobs).Filter(func(info *resource.Info) bool {
-			return kindOf(info) == "Job" && belongsTo(failed, info) && jobStatus(contentOf(info)).Status == status.FailedStatus
+			if kindOf(info) != "Job" {
+				return false
+			}
+			live := c.owned(info)
+			return live != nil && jobStatus(live).Status == status.FailedStatus
 		})...)
 	}
 	return c.deleteAndWait(jobs)
@@ -103,11 +117,11 @@ func liveHook(info *resource.Info) *unstructured.Unstructured {
 	if kind := kindOf(info); (kind != "Job" && kind != "Pod") || !isHook(contentOf(info)) || info.Name == "" {
 		return nil
 	}
-	object, err := helperFor(info).Get(info.Namespace, info.Name)
-	if err != nil || !isHook(object.(*unstructured.Unstructured)) {
+	live, err := readLive(info)
+	if err != nil || !isHook(live) {
 		return nil
 	}
-	return object.(*unstructured.Unstructured)
+	return live
 }
 
 func isHook(object *unstructured.Unstructured) bool {

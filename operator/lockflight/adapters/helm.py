@@ -16,6 +16,7 @@ from lockflight.adapters.helm_engine import Approve, HelmCommands
 from lockflight.adapters.helm_messages import (
     failure_message,
     failure_summary,
+    kept_message,
     one_line,
     refused_definitions_result,
     refused_result,
@@ -174,9 +175,12 @@ class HelmCli:
             namespace, helm_release, self._run_revision_action(namespace, helm_release, argv, timeout, options=options)
         )
 
-    async def uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
+    async def uninstall(
+        self, namespace: str, helm_release: str, timeout: timedelta, *, options: ApplyOptions = DEFAULT_OPTIONS
+    ) -> HelmResult:
         """Uninstall the release and delete its history; succeeds if there is none."""
-        return await self._one_at_a_time(namespace, helm_release, self._uninstall(namespace, helm_release, timeout))
+        action = self._uninstall(namespace, helm_release, timeout, options)
+        return await self._one_at_a_time(namespace, helm_release, action)
 
     async def test(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
         """Run the tests of the chart; succeeds if there are none."""
@@ -283,7 +287,9 @@ class HelmCli:
                 raise _DefinitionsError(str(error)) from error
         return bool(objects)
 
-    async def _uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
+    async def _uninstall(
+        self, namespace: str, helm_release: str, timeout: timedelta, options: ApplyOptions
+    ) -> HelmResult:
         # Without --ignore-not-found, which reports success for all errors of reading Helm's storage.
         try:
             if await self._storage.latest(namespace, helm_release) is None:
@@ -291,7 +297,7 @@ class HelmCli:
         except PortError as problem:
             return refused_result(f"Helm's storage in {namespace}: {problem}")
         argv = ["uninstall", helm_release, "--wait=watcher", *_timeout(timeout)]
-        return await self._run_revision_action(namespace, helm_release, argv, timeout)
+        return await self._run_revision_action(namespace, helm_release, argv, timeout, options=options)
 
     async def _test(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
         async with self._test_slots:
@@ -363,7 +369,7 @@ class HelmCli:
             revision = revision_of(result)
             if not revision and argv[0] != "uninstall":
                 revision = await self._fail_pending_revision(namespace, helm_release, own)
-            return HelmResult(HelmOutcome.SUCCEEDED, revision=revision)
+            return HelmResult(HelmOutcome.SUCCEEDED, kept_message(result), revision)
         revision = await self._fail_pending_revision(namespace, helm_release, own)
         message = failure_message(result, timeout)
         warning = await self._warning(namespace, helm_release, message, started)
@@ -502,7 +508,8 @@ class _OwnRevision:
 def _engine_args(options: ApplyOptions, apis: str) -> Sequence[str]:
     """``apis`` is a digest: when it changes, the engine reads the cluster's APIs again."""
     ignore = ("--ignore-unknown-fields",) if options.ignore_unknown_fields else ()
-    return (f"--apis={apis}", *ignore, *(f"--no-wait-for={pattern}" for pattern in options.no_wait_for))
+    deletions = (f"--may-delete={name}" for name in options.may_delete)
+    return (f"--apis={apis}", *ignore, *deletions, *(f"--no-wait-for={pattern}" for pattern in options.no_wait_for))
 
 
 def _labels(labels: Mapping[str, str]) -> Sequence[str]:

@@ -7,10 +7,12 @@ from pathlib import Path
 
 from lockflight.adapters.process import Finished
 from lockflight.api.common import format_duration
+from lockflight.policy.live.pruning import describe_kept
 from lockflight.ports.helm import HelmOutcome, HelmResult
 
 _MAX_ERROR_LENGTH = 2_048
 _REVISION = re.compile(r"^REVISION: ([0-9]+)\s*$", re.MULTILINE)
+_KEPT = re.compile(r"^KEPT: (\S+)$", re.MULTILINE)
 _HOW_TO_GRANT = (
     "add it to deployer.extraRules of the chart lockflight-stack, or ask the platform team to do so; lockflight stack "
     "rights CHART prints the rule"
@@ -33,6 +35,11 @@ DEBUG_HINT = "Use --debug flag to render out invalid YAML"
 def revision_of(result: Finished) -> int:
     match = _REVISION.search(result.out.decode(errors="replace"))
     return int(match.group(1)) if match else 0
+
+
+def kept_message(result: Finished) -> str:
+    """Names the objects that the Helm engine did not delete because of their data; empty if there are none."""
+    return describe_kept(_KEPT.findall(result.out.decode(errors="replace")))
 
 
 def failure_message(result: Finished, timeout: timedelta) -> str:

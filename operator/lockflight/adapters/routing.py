@@ -210,10 +210,14 @@ class AnyHelm:
         )
         return await self._check_connection(namespace, result)
 
-    async def uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
+    async def uninstall(
+        self, namespace: str, helm_release: str, timeout: timedelta, *, options: ApplyOptions = DEFAULT_OPTIONS
+    ) -> HelmResult:
         """Uninstall."""
         helm, name = self._helm_of(namespace)
-        return await self._check_connection(namespace, await helm.uninstall(name, helm_release, timeout))
+        # A Helm that was written before there were options for this works without them.
+        given = {"options": options} if options != DEFAULT_OPTIONS else {}
+        return await self._check_connection(namespace, await helm.uninstall(name, helm_release, timeout, **given))
 
     async def test(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
         """Run the tests of the chart."""

@@ -41,6 +41,8 @@ class ApplyOptions:
     ignore_unknown_fields: bool = False
     no_wait_for: tuple[str, ...] = ()
     """Patterns of the form KIND/NAME for objects that need not become ready."""
+    may_delete: tuple[str, ...] = ()
+    """The only objects with data that the Helm engine deletes, as ``spec.deleteData`` of a Release names them."""
 
 
 DEFAULT_OPTIONS: Final = ApplyOptions()
@@ -174,7 +176,9 @@ class Helm(Protocol):
         """
         ...
 
-    async def uninstall(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
+    async def uninstall(
+        self, namespace: str, helm_release: str, timeout: timedelta, *, options: ApplyOptions = DEFAULT_OPTIONS
+    ) -> HelmResult:
         """Uninstall the release and delete its history; succeeds if there is none."""
         ...
 
