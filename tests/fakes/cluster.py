@@ -288,7 +288,10 @@ class FakeCluster:
         return [obj for ref, obj in self.lives(namespace).items() if ref.kind == "PersistentVolumeClaim"]
 
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
-        await self.own_fields(namespace, obj, metadata["managedFields"])
+        if "managedFields" in metadata:
+            await self.own_fields(namespace, obj, metadata["managedFields"])
+        else:
+            self._check_request("patch", obj["kind"], namespace, obj["metadata"]["name"])
 
     async def patch_object(self, namespace: str, ref: Ref, patch: Mapping[str, Any], subresource: str = "") -> None:
         self._check_request("patch", "/".join(filter(None, (ref.kind, subresource))), namespace, ref.name)

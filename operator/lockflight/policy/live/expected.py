@@ -60,6 +60,21 @@ def _either(before: ExpectedObject | None, applied: Manifest | None) -> Expected
     return ExpectedObject(manifests, before is None or applied is None or before.may_be_missing)
 
 
+def with_shared_objects(
+    expected: Sequence[ExpectedObject], others: Iterable[ExpectedObject], target: str
+) -> tuple[ExpectedObject, ...]:
+    """Each object once, with the manifests of all Helm releases that have it. Either may have applied it last."""
+    merged: dict[Ref, ExpectedObject] = {}
+    refs = {ref_of(obj.manifests[0], target) for obj in expected}
+    for obj in (*expected, *others):
+        if (ref := ref_of(obj.manifests[0], target)) in refs:
+            known = merged.get(ref, ExpectedObject((), may_be_missing=True))
+            merged[ref] = ExpectedObject(
+                (*known.manifests, *obj.manifests), known.may_be_missing and obj.may_be_missing
+            )
+    return tuple(merged.values())
+
+
 def closest_manifests(
     expected: Iterable[ExpectedObject], compare: Callable[[Manifest], Sequence[Difference]]
 ) -> Iterator[Manifest]:

@@ -1,4 +1,4 @@
-"""Objects that ran before Lockflight deployed them: which may be taken over, and which must never be uninstalled."""
+"""Which Helm release an object belongs to, which may be taken over, and which must never be uninstalled."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
@@ -8,6 +8,7 @@ from lockflight.policy.live.facts import HELM, hand_over_to_helm
 
 _RELEASE_NAME: Final = "meta.helm.sh/release-name"
 _RELEASE_NAMESPACE: Final = "meta.helm.sh/release-namespace"
+_MANAGED_BY: Final = "app.kubernetes.io/managed-by"
 _APPLIERS: Final = frozenset(
     {
         HELM,
@@ -39,11 +40,30 @@ def metadata_to_take_over(live: Mapping[str, Any], namespace: str, helm_release:
         or any(annotations.get(key, value) != value for key, value in owner.items())
     ):
         return None
-    return {
-        "labels": {"app.kubernetes.io/managed-by": "Helm"},
-        "annotations": owner,
-        "managedFields": hand_over_to_helm(live, _APPLIERS),
-    }
+    return {"labels": {_MANAGED_BY: "Helm"}, "annotations": owner, "managedFields": hand_over_to_helm(live, _APPLIERS)}
+
+
+def owner_of(live: Mapping[str, Any], namespace: str) -> str:
+    """The Helm release that applied the object last, as ``namespace/name`` if it is elsewhere; empty if none did."""
+    annotations = live["metadata"].get("annotations") or {}
+    name, place = annotations.get(_RELEASE_NAME, ""), annotations.get(_RELEASE_NAMESPACE, "")
+    return f"{place}/{name}" if name and place != namespace else str(name)
+
+
+def is_owned_by(live: Mapping[str, Any], namespace: str, helm_release: str) -> bool:
+    """Whether Helm would let the Helm release have the object."""
+    is_managed = (live["metadata"].get("labels") or {}).get(_MANAGED_BY) == "Helm"
+    return is_managed and owner_of(live, namespace) == helm_release
+
+
+def metadata_to_hand_over(helm_release: str) -> dict[str, Any]:
+    """What gives an object to another Helm release in the same namespace."""
+    return {"labels": {_MANAGED_BY: "Helm"}, "annotations": {_RELEASE_NAME: helm_release}}
+
+
+def metadata_to_leave_behind() -> dict[str, Any]:
+    """What keeps Helm from uninstalling an object. Its annotations still say whose it was."""
+    return {"labels": {_MANAGED_BY: None}}
 
 
 def created_before(objects: Iterable[Mapping[str, Any]], time: datetime) -> Sequence[str]:

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
-from lockflight.api.common import GROUP
 from lockflight.api.promotion import Action
 from lockflight.api.removals import MAX_DELETE_DATA, MAX_DETAIL, MAX_HARMLESS, MAX_NAME, Effect, Removal
 from lockflight.policy.live.facts import autoscaled, ref_of
+from lockflight.policy.live.pruning import SPARED
 from lockflight.policy.plans.approved_objects import Manifest, Objects, identity_of
 from lockflight.policy.plans.data_objects import (
     KINDS_WITH_DATA,
@@ -30,8 +30,6 @@ from lockflight.policy.terms.plan import Ref
 _Identity = tuple[str, str]
 """API group, and the name in the form of ``object_name``."""
 
-_SPARED: Final = f"{GROUP}/spared"
-"""Marks an object that the operator has told Helm to keep, in order to delete it later."""
 _AUTOSCALERS: Final = ("HorizontalPodAutoscaler", "ScaledObject")
 _MAX_REPLICAS: Final = 100_000
 _DELETE_POLICY: Final = "helm.sh/hook-delete-policy"
@@ -89,7 +87,7 @@ class Transition:
     @property
     def drops_custom_resources(self) -> bool:
         """Whether it removes an object that an operator may have made the owner of claims."""
-        return any(_is_custom(obj) for obj, _ in self._dropped)
+        return any(is_custom(obj) for obj, _ in self._dropped)
 
     def removals(self, live: LiveData) -> tuple[Removal, ...]:
         """All that it and its rollback remove, the worst first."""
@@ -158,7 +156,7 @@ class Transition:
             return "its volumes"
         if has_keys(obj) and (keys := self._keys_of_others(obj, current)):
             return f"keys that others wrote: {join_names(keys, 5)}"
-        if _is_custom(obj) and ref_of(obj, self.target).namespace == "" and (claims := _claims_of(obj, live)):
+        if is_custom(obj) and ref_of(obj, self.target).namespace == "" and (claims := claims_of(obj, live)):
             return f"its volumes: {join_names(claims, 5)}"
         return None
 
@@ -242,7 +240,7 @@ def _stateful_set(name: str) -> Ref:
     return Ref("apps/v1", "StatefulSet", name)
 
 
-def _claims_of(obj: Manifest, live: LiveData) -> list[str]:
+def claims_of(obj: Manifest, live: LiveData) -> list[str]:
     """The names of the claims that Kubernetes deletes with the object."""
 
     def owners(claim: Manifest) -> set[tuple[str, str, str]]:
@@ -266,7 +264,8 @@ def _may_hold_data(obj: Manifest) -> bool:
     return is_named and (obj.get("kind") in KINDS_WITH_DATA or has_keys(obj) or bool(claim_templates(obj)))
 
 
-def _is_custom(obj: Manifest) -> bool:
+def is_custom(obj: Manifest) -> bool:
+    """Whether the kind of the object is not one of Kubernetes itself."""
     group = identity_of(obj)[0]
     return "." in group and not group.endswith(".k8s.io")
 
@@ -276,7 +275,7 @@ def _annotation(obj: Manifest, name: str) -> str:
 
 
 def _asks_to_keep(obj: Manifest) -> bool:
-    return _annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep" and not _annotation(obj, _SPARED)
+    return _annotation(obj, "helm.sh/resource-policy").strip().lower() == "keep" and not _annotation(obj, SPARED)
 
 
 def _words(obj: Manifest, name: str) -> set[str]:

@@ -7,7 +7,7 @@ from itertools import chain
 from typing import Any
 
 from lockflight.api import reasons
-from lockflight.api.address import cluster_of
+from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.deployer import tool_in
 from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.environment_rules import DriftState
@@ -36,6 +36,8 @@ from lockflight.policy.live.manifest_comparison import (
     missing_object,
     possible_drift,
 )
+from lockflight.policy.live.ownership import owner_of
+from lockflight.policy.live.pruning import by_identity, identity
 from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import IgnoredFields, canonical_digest
@@ -148,7 +150,7 @@ async def compare_target(
     missing += [_older_revision(revision, promoted) for revision, promoted in base.older]
     try:
         async with deps.working_on(namespace):
-            comparisons = await _compare_releases(deps, namespace, base.releases, effective.spec, live or {})
+            comparisons = await _compare_releases(deps, namespace, base.releases, effective.spec, live or {}, revisions)
             pins = await compare_pins(deps, environment, effective, namespace, revisions)
     except _UnreadableError as problem:
         return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, str(problem))
@@ -248,6 +250,7 @@ async def _compare_releases(
     releases: Iterable[Baseline],
     spec: EnvironmentSpec,
     live: Mapping[Ref, Mapping[str, Any]],
+    revisions: Sequence[Revision],
 ) -> Sequence[tuple[Baseline, Sequence[Difference]]]:
     """The differences of each Helm release."""
     recorded = [(base, *await _promoted_objects(deps, namespace, base)) for base in releases]
@@ -264,10 +267,24 @@ async def _compare_releases(
             if ref not in live:
                 fields += [] if ref.kind in _REMOVED_KINDS else [missing_object(obj, namespace)]
                 continue
+            if await _was_handed_over(deps, namespace, base.newest.helm_release, live[ref], revisions):
+                continue
             found = await _compare_object(deps, namespace, base.newest.helm_release, obj, live[ref], spec)
             fields += (replace(difference, ref=ref) for difference in found)
         results.append((base, fields))
     return results
+
+
+async def _was_handed_over(
+    deps: Deps, namespace: str, helm_release: str, live: Mapping[str, Any], revisions: Sequence[Revision]
+) -> bool:
+    """Whether Lockflight has applied the object with another component since, which is compared instead."""
+    owner = owner_of(live, namespace_in(namespace))
+    for revision in revisions_in_effect(revisions, owner) if owner != helm_release else ():
+        objects = await _objects_of_revision(deps, namespace, revision) if revision.promotion_uid else None
+        if identity(live, namespace) in by_identity(objects or (), namespace):
+            return True
+    return False
 
 
 async def _compare_object(

@@ -1,6 +1,6 @@
 """Choose the deployer of a component, and deploy with Helm."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
@@ -17,7 +17,7 @@ from lockflight.policy.tools.artifact import TOOL_LABELS
 from lockflight.policy.tools.objects import ToolObjects
 from lockflight.ports.deployer import Deployer, RecordIntent, Rollback
 from lockflight.ports.errors import RefusedError
-from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
+from lockflight.ports.helm import ApplyOptions, HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.helm.pin import Action, ActionError, Component, action_on, request_for
 from lockflight.workflow.helm.tool_deployer import ToolDeployer
 from lockflight.workflow.runtime.deps import Deps
@@ -50,10 +50,16 @@ async def deploy(
     return await (await deployer_for(deps, component, effective, action)).apply(action, record)
 
 
-async def uninstall(deps: Deps, component: Component, timeout: timedelta) -> HelmResult:
-    """Delete the objects and the history of a component, whoever applied it. Raises PortError."""
+async def uninstall(
+    deps: Deps, component: Component, timeout: timedelta, may_delete: Collection[str] = ()
+) -> HelmResult:
+    """Delete the objects and the history of a component, whoever applied it. Raises PortError.
+
+    Of the objects that hold data, the Helm engine only deletes those in ``may_delete``.
+    """
+    options = {"options": ApplyOptions(may_delete=tuple(sorted(may_delete)))} if may_delete else {}
     return await stop_tools(deps, component, timeout) or await deps.helm.uninstall(
-        component.namespace, component.helm_release, timeout
+        component.namespace, component.helm_release, timeout, **options
     )
 
 
@@ -107,7 +113,7 @@ def _repository_of(deps: Deps, component: Component, revision: Revision) -> str:
 
 
 class HelmDeployer:
-    """Implements the Deployer port. Unless a tool applied an earlier revision, it only calls Helm."""
+    """Implements the Deployer port. Unless objects change hands, it only calls Helm."""
 
     def __init__(self, deps: Deps, component: Component) -> None:
         self._deps = deps
@@ -122,20 +128,22 @@ class HelmDeployer:
         """Upgrade, or roll back."""
         if record is not None:
             await record(None)
-        if not self._component.tools:
+        if not self._component.tools and not self._component.transfer:
             return await self._run_helm(action)
         with action_on(self._deps, self._component, action.timeout) as steps:
             pinned = await self._pinned()
             try:
                 await steps.unpin_tools()
-                await steps.take_fields(await self._applied_before(), DeployerType.HELM)
+                await steps.transfer_objects(DeployerType.HELM, checks_owner=isinstance(action, HelmJob))
+                applied_by_tools = await self._applied_before() if self._component.tools else ()
+                await steps.take_fields([*applied_by_tools, *self._component.transfer.taken], DeployerType.HELM)
                 steps.check_canceled()
                 result = await self._run_helm(action)
             except ActionError as error:
                 result = error.result()
             except RefusedError as error:
                 result = ActionError(f"the API server refused a request: {error}").result()
-        if result.outcome is not HelmOutcome.SUCCEEDED and not await self._has_new_revision():
+        if pinned and result.outcome is not HelmOutcome.SUCCEEDED and not await self._has_new_revision():
             # There is nothing to roll back, so nothing else would let the tool continue.
             with action_on(self._deps, self._component, action.timeout) as steps:
                 await self._pin_again(steps, pinned)

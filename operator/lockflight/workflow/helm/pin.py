@@ -1,22 +1,26 @@
 """Drive the objects of Argo CD or Flux toward a pinned digest, and hand a component from one deployer to the next."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from secrets import token_hex
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.address import namespace_in
 from lockflight.api.common import format_duration
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.policy.live.facts import FIELD_MANAGERS
+from lockflight.policy.live.ownership import metadata_to_hand_over, owner_of
+from lockflight.policy.live.pruning import annotations_to_unspare, metadata_to_spare
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.policy.tools.handover import managed_by, revisions_in_effect
 from lockflight.policy.tools.objects import Failed, Manifest, Patch, Pending, Request, Site, Step, ToolObjects
-from lockflight.ports.errors import ConflictError, GoneError
+from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult
+from lockflight.workflow.helm.live_metadata import edit_metadata
 from lockflight.workflow.runtime.deps import Deps, ToolAction
 
 _FIRST_PAUSE: Final = timedelta(milliseconds=25)
@@ -34,6 +38,23 @@ _IMMEDIATE_ATTEMPTS: Final = 3
 
 
 @dataclass(frozen=True, slots=True)
+class Transfer:
+    """The existing objects that a component gives up or gets with its next revision."""
+
+    spared: tuple[Ref, ...] = ()
+    """They hold data, or another component gets them, so the deployer must not delete them."""
+    delayed: tuple[Ref, ...] = ()
+    """Pods may still use them. One that cannot be changed anymore is left to the deployer."""
+    taken: Mapping[Ref, str] = field(default_factory=dict)
+    """With the Helm release that has each of them."""
+    donors: tuple["Component", ...] = ()
+    """The components whose tools would take them back."""
+
+    def __bool__(self) -> bool:
+        return bool(self.spared or self.delayed or self.taken)
+
+
+@dataclass(frozen=True, slots=True)
 class Component:
     """One component in one target, with its history."""
 
@@ -44,6 +65,7 @@ class Component:
     revisions: tuple[Revision, ...]
     tool_object: str = ""
     """The name of the tool's objects in the promotion's status, if it has one yet."""
+    transfer: Transfer = field(default_factory=Transfer, compare=False)
 
     @property
     def in_effect(self) -> tuple[Revision, ...]:
@@ -160,6 +182,32 @@ class Action:
 
         await self.until(f"handing the objects to {deployer.product}", attempt)
         return live
+
+    async def transfer_objects(self, deployer: DeployerType, *, checks_owner: bool = False) -> None:
+        """Prepare the objects that come and go. ``checks_owner``: the deployer refuses those of another component.
+
+        Otherwise, their annotation keeps saying which component applied them last.
+        """
+        deps, component, transfer = self._deps, self._component, self._component.transfer
+        namespace = component.namespace
+        for donor in transfer.donors:
+            await Action(deps, donor, self._timeout, self._state).unpin_tools()
+        if deployer is DeployerType.ARGO_CD and (transfer.spared or transfer.delayed):
+            # Its self-healing would take the marks back.
+            await self.unpin_tools()
+        self.check_canceled()
+        await edit_metadata(deps, namespace, transfer.spared, lambda _, live: metadata_to_spare(live))
+        with suppress(RefusedError):
+            await edit_metadata(deps, namespace, transfer.delayed, lambda _, live: metadata_to_spare(live))
+
+        def take(ref: Ref, live: Manifest) -> Manifest | None:
+            if owner_of(live, namespace_in(namespace)) != transfer.taken[ref]:
+                return None
+            metadata = metadata_to_hand_over(component.helm_release) if checks_owner else {}
+            annotations = {**metadata.get("annotations", {}), **annotations_to_unspare(live)}
+            return {**metadata, "annotations": annotations} if annotations else None
+
+        await edit_metadata(deps, namespace, tuple(transfer.taken), take)
 
     async def _drive(self, site: Site, subject: str, step: Callable[[ToolObjects | PlanProblem], Step]) -> None:
         tools = self._deps.tools

@@ -121,7 +121,8 @@ class Run:
 
     async def history(self) -> tuple[Revision, ...]:
         """Read the application's revisions from Helm's storage again. Raises PortError."""
-        names = [row.helm_release for row in self.status.components]
+        releases = self.deps.store.siblings(self.promotion.metadata.namespace, self.application)
+        names = [*(row.helm_release for row in self.status.components), *releases.adopted_helm_releases]
         return await read_revisions(
             self.deps,
             self.promotion.metadata.namespace,

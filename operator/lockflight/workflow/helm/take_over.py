@@ -1,18 +1,16 @@
 """The first deployment of a component whose objects already run."""
 
 from collections.abc import Sequence
-from typing import Final
 
 from lockflight.api.address import namespace_in
 from lockflight.policy.live.facts import is_temporary, ref_of
 from lockflight.policy.live.ownership import created_before, metadata_to_take_over
 from lockflight.policy.plans.difference import join_names
-from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
-from lockflight.ports.errors import ConflictError, GoneError
+from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.helm import HelmJob
+from lockflight.workflow.helm.live_metadata import edit_metadata
+from lockflight.workflow.helm.pruning import objects_that_stay
 from lockflight.workflow.helm.run import PlannedRun, Run
-
-_ATTEMPTS: Final = 3
 
 
 async def take_over_objects(run: PlannedRun, job: HelmJob) -> None:
@@ -24,25 +22,10 @@ async def take_over_objects(run: PlannedRun, job: HelmJob) -> None:
     if not run.release.spec.take_over or history & {HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED}:
         return
     refs = [ref_of(obj, run.namespace) for obj in job.approved.planned if not is_temporary(obj)]
-    for attempts_left in reversed(range(_ATTEMPTS)):
-        refs = await _mark(run, job.helm_release, refs, may_repeat=attempts_left > 0)
-        if not refs:
-            return
-
-
-async def _mark(run: Run, helm_release: str, refs: Sequence[Ref], *, may_repeat: bool) -> list[Ref]:
-    """Returns the objects that somebody changed meanwhile."""
-    target, changed = run.deps.target, []
-    for ref, live in (await target.metadata(run.namespace, refs)).items():
-        metadata = metadata_to_take_over(live, namespace_in(run.namespace), helm_release)
-        try:
-            if metadata is not None:
-                await target.merge_metadata(run.namespace, live, metadata)
-        except (ConflictError, GoneError):
-            if not may_repeat:
-                raise
-            changed.append(ref)
-    return changed
+    namespace = namespace_in(run.namespace)
+    await edit_metadata(
+        run.deps, run.namespace, refs, lambda _, live: metadata_to_take_over(live, namespace, job.helm_release)
+    )
 
 
 async def why_not_uninstall(run: Run, revisions: Sequence[Revision]) -> str | None:
@@ -52,7 +35,14 @@ async def why_not_uninstall(run: Run, revisions: Sequence[Revision]) -> str | No
         return None
     recorded = await run.deps.helm.recorded(run.namespace, first.helm_release, first.revision)
     refs = [ref_of(obj, run.namespace) for obj in (recorded.objects if recorded else ()) if not is_temporary(obj)]
-    older = created_before((await run.deps.target.metadata(run.namespace, refs)).values(), first.created_at)
+    older = [
+        ref
+        for ref, live in (await run.deps.target.metadata(run.namespace, refs)).items()
+        if created_before([live], first.created_at)
+    ]
+    staying = await objects_that_stay(run, first, older) if older else ()
+    older = [ref for ref in older if ref not in staying]
     if not older:
         return None
-    return f"{first.helm_release} is not uninstalled, because that would delete what ran before: {join_names(older, 3)}"
+    names = join_names(sorted(map(str, older)), 3)
+    return f"{first.helm_release} is not uninstalled, because that would delete what ran before: {names}"

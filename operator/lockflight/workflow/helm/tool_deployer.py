@@ -17,6 +17,7 @@ from lockflight.policy.environments.revisions import (
 )
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.readiness import is_awaited, not_ready, stuck_pods
+from lockflight.policy.plans.data_objects import holds_data
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.replacing import belongs_to
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, helm_labels, short_digest
@@ -187,6 +188,7 @@ class ToolDeployer:
         status, objects = prepared.status, prepared.objects
         refs = [ref_of(obj, self._component.namespace) for obj in objects]
         await steps.unpin_tools(keep=self._tool)
+        await steps.transfer_objects(self._tool.type)
         await self._clear_failed_jobs(steps, await steps.take_fields(refs, self._tool.type))
         await steps.pin(self._tool, status.name, request_for(self._deps, status.repository, status.artifact))
         await self._delete_leftovers(objects)
@@ -216,7 +218,7 @@ class ToolDeployer:
             # The earlier revision may have failed because the deployer must not touch that kind.
             with suppress(RefusedError):
                 live = (await deps.target.live(namespace, [ref], pods=False)).objects.get(ref)
-                if live is not None and self._owns(live) and not is_kept(live):
+                if live is not None and self._owns(live) and not is_kept(live) and not holds_data(live):
                     await self._delete(live)
 
     async def _readiness(self, refs: Sequence[Ref]) -> Pending | Failed | None:

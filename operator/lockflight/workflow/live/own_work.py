@@ -12,11 +12,12 @@ from lockflight.policy.environments.targets import (
     unfinished_replacements,
 )
 from lockflight.policy.environments.waves import promotion_in, promotions_in
-from lockflight.policy.live.expected import ExpectedObject, HelmAction, expected_after
+from lockflight.policy.live.expected import ExpectedObject, HelmAction, expected_after, with_shared_objects
 from lockflight.policy.live.manifest_comparison import affects_pods
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.gather.live_objects import promotions_revising, read_application_revisions
 from lockflight.workflow.gather.related_applications import running_targets
@@ -77,19 +78,26 @@ async def read_expected(
     started = _started_promotions(deps, environment, target)
     later = [p for p in started if execution_order(p) > execution_order(promotion)]
     histories = {c.helm_release: [(c.revision, True)] for c in components}
+    added: dict[str, list[tuple[int, bool]]] = {}
     if later or any(c.state != "Deployed" for c in components):
         revisions = await read_application_revisions(deps, environment, target.application, target.release)
         for component in components:
             name, first = component.helm_release, min(filter(None, (component.revision, *component.numbers)))
             own = (r for r in revisions if r.helm_release == name and r.revision >= first and r.promotion_uid)
             histories[name] = sorted((r.revision, r.status in _COMPLETED) for r in own) or [(first, True)]
+        # A component that a later release has added may have taken objects.
+        for name in {c.helm_release for p in later for c in p.status.components} - histories.keys():
+            own = (r for r in revisions_in_effect(revisions, name) if r.promotion_uid)
+            added[name] = [(r.revision, r.status in _COMPLETED) for r in own]
     replaced = unfinished_replacements(started)
     expected: list[ExpectedObject] = []
-    for name, history in histories.items():
+    others: list[ExpectedObject] = []
+    for name, history in {**histories, **added}.items():
         actions = await asyncio.gather(*(_read_action(deps, target.namespace, name, *each) for each in history))
         objects = expected_after(actions, target.namespace)
-        expected += (obj for obj in objects if kind_and_name(obj.manifests[0]) not in replaced.get(name, ()))
-    return tuple(expected)
+        present = (obj for obj in objects if kind_and_name(obj.manifests[0]) not in replaced.get(name, ()))
+        (others if name in added else expected).extend(present)
+    return with_shared_objects(expected, others, target.namespace)
 
 
 async def _read_action(deps: Deps, namespace: str, helm_release: str, revision: int, completed: bool) -> HelmAction:  # noqa: FBT001

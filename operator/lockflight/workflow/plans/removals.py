@@ -88,7 +88,7 @@ async def _read_live(deps: Deps, transition: Transition) -> LiveData:
     target, by_kind = transition.target, defaultdict[str, dict[Ref, Manifest]](dict)
     for obj in transition.suspects:
         by_kind[str(obj.get("kind"))][ref_of(obj, target)] = obj
-    claims, owners = await _read_claims(deps, target) if transition.drops_custom_resources else ((), {})
+    claims, owners = await read_claims(deps, target) if transition.drops_custom_resources else ((), {})
     found = await asyncio.gather(*(_read_kind(deps, target, kind, objects) for kind, objects in by_kind.items()))
     return LiveData({**owners, **{ref: obj for of_kind in found for ref, obj in of_kind.items()}}, claims)
 
@@ -103,7 +103,7 @@ async def _read_kind(deps: Deps, target: str, kind: str, objects: Mapping[Ref, M
         return objects
 
 
-async def _read_claims(deps: Deps, target: str) -> tuple[Objects, Mapping[Ref, Manifest]]:
+async def read_claims(deps: Deps, target: str) -> tuple[Objects, Mapping[Ref, Manifest]]:
     """The metadata of all claims, and of the StatefulSets that own them; none if the deployer may not list them."""
     try:
         claims = await deps.target.claims(target)

@@ -30,6 +30,8 @@ from lockflight.policy.environments.targets import obsolete_helm_releases, promo
 from lockflight.policy.environments.waves import next_wave
 from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.manifest_comparison import Drift
+from lockflight.policy.live.pruning import describe_kept
+from lockflight.policy.plans.data_objects import allowed_deletions
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import HelmStatus, PlannedComponent, Revision, short_digest
 from lockflight.ports.deployer import Deployer, Rollback
@@ -39,8 +41,9 @@ from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.related_applications import verified_alongside
-from lockflight.workflow.helm.deployers import deployer_for, uninstall
+from lockflight.workflow.helm.deployers import deployer_for
 from lockflight.workflow.helm.prepare import approve_component, limit_secrets, reclaim_fields
+from lockflight.workflow.helm.pruning import has_lost_objects, plan_transfer, prune, uninstall_component
 from lockflight.workflow.helm.replace import replace_for_rollback, replace_for_upgrade
 from lockflight.workflow.helm.run import (
     Failure,
@@ -206,7 +209,7 @@ async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveE
         return failure
     watch = None
     if next_wave(run.status) is not None:
-        await _uninstall_removed_components(run, s, release)
+        await _remove_what_is_gone(run, s, release)
         watch = begin_watch_of_cluster(run, s, release, effective)
     pause = _pause(await finish_cluster(run, s.environment, watch) or await external.begin_verification(run))
     if pause is None:
@@ -292,7 +295,8 @@ async def _apply_components(
             return stopped
         if run.running.aborted.is_set():
             return Failure(run.running.abort_message, aborted=True)
-        if _is_deployed(run, component, targets):
+        target = targets.get(component.helm_release)
+        if _is_deployed(run, component, targets) and not (target and await has_lost_objects(run, target)):
             last_revision = newest_revision(run.revisions, component.helm_release)
             unplanned = await _note_deployed(run, component, last_revision.revision if last_revision else 0)
             if unplanned is not None:
@@ -322,6 +326,8 @@ async def _apply_components(
         return stopped
     if run.running.aborted.is_set():
         return Failure(run.running.abort_message, aborted=True)
+    # The verification has to see what will run. Data waits for its result, because no rollback brings that back.
+    await prune(run)
     await _begin_verification(run)
     return None
 
@@ -396,12 +402,15 @@ async def _apply_component(
         not_replaced = await replace_for_rollback(run, component.helm_release, action.revision.revision)
     if not_replaced is not None:
         return replace(not_replaced, message=run.helm_message(not_replaced))
+    site = await plan_transfer(run, component.helm_release, action, filter(None, targets.values()))
+    if isinstance(site, HelmResult):
+        return site
     await run.fence()
     if isinstance(action, HelmJob):
         await take_over_objects(run, action)
     if run.drifted:
         await reclaim_fields(run.deps, run.namespace, component.helm_release, run.revisions, run.effective)
-    deployer = await deployer_for(run.deps, run.component(component.helm_release), run.effective, action)
+    deployer = await deployer_for(run.deps, site, run.effective, action)
     if run.running.aborted.is_set():
         return HelmResult(HelmOutcome.CANCELED, "aborted before it started")
     return await _run_deployer(run, component, deployer, action)
@@ -416,7 +425,9 @@ async def _upgrade_job(run: PlannedRun, component: PlannedComponent) -> HelmJob 
     approved = await limit_secrets(run, component, approved)
     planned, release, promotion = run.planned, run.release, run.promotion
     job = helm_job(planned, component, release, promotion, run.timeout, revision=revision, approved=approved)
-    return replace(job, options=apply_options(run.effective), keep_definitions=promotion.spec.action is Action.ROLLBACK)
+    may_delete = tuple(sorted(allowed_deletions(release, promotion.spec.action)))
+    options = replace(apply_options(run.effective), may_delete=may_delete)
+    return replace(job, options=options, keep_definitions=promotion.spec.action is Action.ROLLBACK)
 
 
 async def _run_deployer(
@@ -475,7 +486,7 @@ def _observe_approval_to_applied(run: PlannedRun, now: datetime) -> None:
 
 async def _complete(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> None:
     """Remove what the release no longer has, then enter AwaitingSignOff or Succeeded."""
-    await _uninstall_removed_components(run, s, release)
+    kept = await _remove_what_is_gone(run, s, release)
     now = run.deps.clock.now()
     stack, environment = run.promotion.metadata.namespace, effective.name
     deployed_at = run.status.deployed_at or now
@@ -485,10 +496,10 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
     )
     if effective.spec.exit and effective.spec.exit.sign_offs and run.promotion.spec.action is Action.DEPLOY:
         status = enter_phase(status, Phase.AWAITING_SIGN_OFF, now, "verified; waiting for sign-off")
-        message = "applied and verified; waiting for sign-off"
+        message = "; ".join(filter(None, ("applied and verified; waiting for sign-off", kept)))
     else:
         where = ", ".join(wave.cluster for wave in run.status.waves) or run.namespace
-        message = f"{release.metadata.name} runs in {where} and is verified"
+        message = "; ".join(filter(None, (f"{release.metadata.name} runs in {where} and is verified", kept)))
         generation = run.promotion.metadata.generation
         status = finished_status(status, Phase.SUCCEEDED, reasons.SUCCEEDED, message, now, generation=generation)
     await run.save(status)
@@ -496,12 +507,22 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
     await trail.seal_promotion(run.deps, run.promotion)
 
 
-async def _uninstall_removed_components(run: Run, s: Snapshot, release: Release) -> None:
-    """Uninstall the components that this release no longer has, once the others are verified."""
+async def _remove_what_is_gone(run: Run, s: Snapshot, release: Release) -> str:
+    """Delete the components and the data that this release no longer has, once it is verified. Returns what is kept."""
+    may_delete, problems = allowed_deletions(release, run.promotion.spec.action), []
+    kept: list[str] = []
     for name in obsolete_helm_releases(s.revisions, release, s.releases_by_name):
         async with run.slot():
             await run.fence()
-            result = await uninstall(run.deps, replace(run.component(name), revisions=s.revisions), run.timeout)
+            result = await uninstall_component(
+                run, replace(run.component(name), revisions=s.revisions), kept, may_delete
+            )
         if not succeeded(result):
-            message = f"could not uninstall {name}, which is no longer part of the release: {result.message}"
-            run.deps.events.emit(run.promotion, Severity.WARNING, reasons.REMOVAL_FAILED, message)
+            problems.append(f"could not uninstall {name}, which is no longer part of the release: {result.message}")
+    try:
+        kept += await prune(run, may_delete)
+    except RefusedError as error:
+        problems.append(run.shown(f"could not delete what is no longer part of the release: {error}"))
+    for message in problems:
+        run.deps.events.emit(run.promotion, Severity.WARNING, reasons.REMOVAL_FAILED, message)
+    return describe_kept(kept)

@@ -1,5 +1,6 @@
 """Back out a failed or aborted promotion."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final, Literal
@@ -12,14 +13,17 @@ from lockflight.policy.environments.revisions import helm_lock_message, newest_r
 from lockflight.policy.environments.running import describe_components, is_mixed
 from lockflight.policy.environments.waves import clusters_with_release, describe_waves, end_waves
 from lockflight.policy.environments.way_back import WayBack, way_back
+from lockflight.policy.live.pruning import describe_kept
 from lockflight.policy.promotion.canaries.progress import Goal
 from lockflight.policy.promotion.decision import remediation
 from lockflight.policy.records import rollback_entry
 from lockflight.policy.terms.plan import HelmStatus, Plan, Revision, short_digest
+from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmResult
 from lockflight.workflow.audit import trail
-from lockflight.workflow.helm.deployers import deploy, halt_tools, uninstall
+from lockflight.workflow.helm.deployers import deploy, halt_tools
 from lockflight.workflow.helm.prepare import reclaim_fields
+from lockflight.workflow.helm.pruning import find_donors, plan_transfer, settle, takes_workloads, uninstall_component
 from lockflight.workflow.helm.replace import replace_for_rollback
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run, succeeded
 from lockflight.workflow.helm.take_over import why_not_uninstall
@@ -35,6 +39,8 @@ _OUTCOMES: Final[dict[Remediation, str]] = {
 }
 _HELM_REMEDIATIONS: Final[tuple[Remediation, ...]] = ("Rollback", "Uninstall")
 """Those that run Helm."""
+_HANDED_OVER: Final = "HandedOver"
+"""The state of a component that was not applied, but has to get its objects back from another one."""
 
 
 async def remediate(run: Run, failure: Failure | None) -> None:
@@ -57,7 +63,12 @@ async def remediate(run: Run, failure: Failure | None) -> None:
     remediation = execution.remediation if execution else None
     if remediation is None:
         way = way_back(run.target_history, undoing={run.promotion.metadata.uid})
-        remediation = _choose_remediation(run, way) if is_bound and not _gives_way(run, failure) else "Hold"
+        remediation = "Hold"
+        if is_bound and not _gives_way(run, failure):
+            components = await _with_donors(run, way)
+            remediation = _choose_remediation(run, way, components)
+            if remediation == "Rollback":
+                run.status = run.status.with_fields(components=components)
         is_about_others = run.release is not None and way.irreversible != run.release.metadata.name
         if remediation == "Hold" and way.obstacle and is_about_others and run.promotion.spec.action is Action.DEPLOY:
             no_way = f"there is no way back to what was last verified: {way.obstacle}"
@@ -70,17 +81,19 @@ async def remediate(run: Run, failure: Failure | None) -> None:
         entry = rollback_entry(run.promotion, remediation, failure.message)
         await run.deps.audit.seal(run.promotion.metadata.namespace, entry)
     problems: list[str] = []
+    kept: list[str] = []
     if is_bound:
         if remediation == "Rollback":
             await canaries.begin_to_stop(run)
         async with run.slot():
-            problems = await _remediate_components(run, remediation)
+            problems = await _remediate_components(run, remediation, kept)
         if remediation == "Hold" or problems:
             problems += await _halt_tools(run, remediation)
         if remediation == "Rollback" and not problems:
             problems = await canaries.settle(run, Goal.RETURN)
         elif remediation == "Hold" or problems:
             problems += await canaries.settle(run, Goal.STOP)
+        problems += await _settle_objects(run, kept, is_back=remediation in _HELM_REMEDIATIONS and not problems)
     if problems:
         namespace = await run.deps.target.namespace(run.namespace)
         deleted = namespace is None or namespace.terminating
@@ -89,7 +102,32 @@ async def remediate(run: Run, failure: Failure | None) -> None:
         left = await _read_what_is_left(run)
         run.status = run.status.with_fields(left=left or None)
         problems += [f"different releases run now: {describe_components(left)}"] if is_mixed(left) else []
-    await _finish_remediation(run, failure, remediation, problems, deleted=deleted)
+    await _finish_remediation(run, failure, remediation, problems, deleted=deleted, kept=describe_kept(kept))
+
+
+async def _with_donors(run: Run, way: WayBack) -> tuple[ComponentStatus, ...]:
+    """The components, with those from which another one has taken objects, even if the release no longer has them."""
+    rows = {row.helm_release: row for row in run.status.components}
+    for donor in await find_donors(run, way.revisions):
+        name = donor.helm_release
+        if name not in rows:
+            # A component may have kept its name, and got another Helm release.
+            label = f"former-{name}" if any(row.name == name for row in rows.values()) else name
+            rows[name] = ComponentStatus(
+                name=label, helm_release=name, previous_revision=donor.revision, state="Pending"
+            )
+        if not any(_made_by_this_promotion(run, each) for each in run.revisions if each.helm_release == name):
+            rows[name] = rows[name].with_fields(state=_HANDED_OVER)
+    return tuple(rows.values())
+
+
+async def _settle_objects(run: Run, kept: list[str], *, is_back: bool) -> list[str]:
+    """Delete what only the failed release had, if the one before is ready again. Returns the problems."""
+    try:
+        kept += await settle(run, deletes=is_back)
+    except RefusedError as error:
+        return [run.shown(f"could not delete what only this release has: {error}")] if is_back else []
+    return []
 
 
 async def _read_what_is_left(run: Run) -> tuple[RunningComponent, ...]:
@@ -120,7 +158,7 @@ def _recorded_failure(run: Run) -> Failure:
     return Failure(succeeded.message, aborted=succeeded.reason == reasons.ABORTING)
 
 
-def _choose_remediation(run: Run, way: WayBack) -> Remediation:
+def _choose_remediation(run: Run, way: WayBack, rows: Sequence[ComponentStatus]) -> Remediation:
     if len(clusters_with_release(run.status.waves)) == len(run.status.waves) > 1:
         # A verification by others failed. It is about all clusters, so a person decides about all of them.
         return "Hold"
@@ -133,7 +171,6 @@ def _choose_remediation(run: Run, way: WayBack) -> Remediation:
     if run.promotion.spec.action is Action.ROLLBACK:
         # After a failed rollback, a person decides.
         return "Hold"
-    rows = run.status.components
     if isinstance(run, PlannedRun):
         return remediation(run.change, run.effective, run.planned.plan, rows, way)
     if run.release is None or run.effective is None:
@@ -190,25 +227,31 @@ async def _write_intent(run: Run, failure: Failure, remediation: Remediation) ->
     await run.save(status.with_fields(execution=execution, conditions=conditions))
 
 
-async def _remediate_components(run: Run, remediation: Remediation) -> list[str]:
+async def _remediate_components(run: Run, remediation: Remediation, kept: list[str]) -> list[str]:
     """Back out all components, the last one first, and clear locks of interrupted Helm actions. Returns the
     problems."""
     problems: list[str] = []
-    for row in reversed(run.status.components):
+    rows = list(reversed(run.status.components))
+    if remediation == "Rollback":
+        # The pods of a workload that goes back to another component use the new one's objects until then.
+        last = [row for row in rows if not row.previous_revision and await takes_workloads(run, row.helm_release)]
+        rows.sort(key=lambda row: row in last)
+    for row in rows:
         last_revision = newest_revision(run.revisions, row.helm_release)
         if last_revision is not None and last_revision.status.pending and last_revision.promotion_uid:
             await run.clear_lock(last_revision)
         if remediation in _HELM_REMEDIATIONS and last_revision is not None:
-            problem = await _remediate_component(run, row, last_revision)
+            problem = await _remediate_component(run, row, last_revision, kept)
             problems += [problem] if problem else []
     return problems
 
 
-async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Revision) -> str | None:
+async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Revision, kept: list[str]) -> str | None:
     """Back out one component. Returns the problem, or None."""
     revisions = [r for r in run.revisions if r.helm_release == row.helm_release]
     has_applied = any(_made_by_this_promotion(run, r) for r in revisions)
-    if not has_applied and not row.replaced and not _is_left_from_earlier_failure(row, revisions, last_revision):
+    is_touched = has_applied or bool(row.replaced) or row.state == _HANDED_OVER
+    if not is_touched and not _is_left_from_earlier_failure(row, revisions, last_revision):
         # The promotion did not get to this component.
         return None
     if not last_revision.promotion_uid:
@@ -230,7 +273,7 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
     started_at = clock.now()
     if row.previous_revision == 0:
         action, description = "uninstall", f"uninstall of {row.helm_release}"
-        result = await uninstall(run.deps, run.component(row.helm_release), run.timeout)
+        result = await uninstall_component(run, run.component(row.helm_release), kept)
     else:
         action, description = "rollback", f"rollback of {row.helm_release} to revision {row.previous_revision}"
         await run.expect(row.helm_release, next_revision(run.revisions, row.helm_release))
@@ -252,13 +295,17 @@ def _is_left_from_earlier_failure(row: ComponentStatus, revisions: list[Revision
 
 
 async def _roll_back(run: Run, status: ComponentStatus) -> HelmResult:
-    component = run.component(status.helm_release)
-    rollback = run.rollback_to(component.revision(status.previous_revision))
+    rows = run.status.components
+    targets = {row.helm_release: run.component(row.helm_release).revision(row.previous_revision) for row in rows}
+    rollback = run.rollback_to(targets[status.helm_release])
+    component = await plan_transfer(run, status.helm_release, rollback, targets.values())
+    if isinstance(component, HelmResult):
+        return component
     return await deploy(run.deps, component, run.effective, rollback, partial(run.record_tool, status.helm_release))
 
 
 async def _finish_remediation(
-    run: Run, failure: Failure, remediation: Remediation, problems: list[str], *, deleted: bool
+    run: Run, failure: Failure, remediation: Remediation, problems: list[str], *, deleted: bool, kept: str
 ) -> None:
     taken_back = remediation != "Hold" and not problems
     # If clusters before this one keep the release, the promotion as a whole was not rolled back.
@@ -270,7 +317,7 @@ async def _finish_remediation(
     clusters = describe_waves(run.promotion, waves)
     if remediation == "Hold" and _gives_way(run, failure):
         phase, outcome, clusters = Phase.SUPERSEDED, "the release stays deployed, but is not verified", ""
-    message = "; ".join(filter(None, [failure.message, *problems, outcome, clusters]))
+    message = "; ".join(filter(None, [failure.message, *problems, outcome, kept, clusters]))
     now, generation = run.deps.clock.now(), run.promotion.metadata.generation
     await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
     run.announce(phase, message)

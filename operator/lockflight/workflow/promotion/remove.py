@@ -4,11 +4,12 @@ from datetime import datetime
 
 from lockflight.api.promotion import ComponentStatus, Phase, RemovedStatus
 from lockflight.policy.environments.revisions import newest_revision
+from lockflight.policy.live.pruning import describe_kept
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
-from lockflight.workflow.helm.deployers import uninstall
+from lockflight.workflow.helm.pruning import uninstall_component
 from lockflight.workflow.helm.run import Failure, Run, seal_intent, succeeded
 from lockflight.workflow.promotion.phases import finished_status, permission_revoked
 from lockflight.workflow.promotion.waves import finish_cluster
@@ -46,7 +47,8 @@ async def _finish_removal(run: Run, failure: Failure | None) -> None:
     remaining = [row.helm_release for row in rows if row.state != _REMOVED]
     now, generation = run.deps.clock.now(), run.promotion.metadata.generation
     if failure is None:
-        phase, message = Phase.SUCCEEDED, f"removed from {run.namespace}: {', '.join(removed)}"
+        notes = (row.message for row in rows if row.message)
+        phase, message = Phase.SUCCEEDED, "; ".join((f"removed from {run.namespace}: {', '.join(removed)}", *notes))
     else:
         phase = Phase.ABORTED if failure.aborted else Phase.FAILED
         parts = [failure.message, f"removed: {', '.join(removed) or 'nothing'}", f"left: {', '.join(remaining)}"]
@@ -77,9 +79,11 @@ async def _remove_component(
             f"{name} is at revision {top.revision}, which is not the one in the approved plan: it is left as it is"
         )
     await run.fence()
-    result = await _uninstall(run, name)
+    kept: list[str] = []
+    result = await _uninstall(run, name, kept)
     is_done, aborted = succeeded(result), run.running.aborted.is_set()
-    run.note(row.name, _REMOVED if is_done else "Aborted" if aborted else "Failed", revision=0, message=result.message)
+    message = (describe_kept(kept) if is_done else "") or result.message
+    run.note(row.name, _REMOVED if is_done else "Aborted" if aborted else "Failed", revision=0, message=message)
     await run.save(run.status)
     if is_done:
         return None
@@ -93,14 +97,14 @@ def _is_as_planned(top: Revision, planned: RemovedStatus) -> bool:
     return top.revision == planned.revision
 
 
-async def _uninstall(run: Run, name: str) -> HelmResult:
+async def _uninstall(run: Run, name: str, kept: list[str]) -> HelmResult:
     clock = run.deps.clock
     started_at = clock.now()
     run.running.helm_release = (run.namespace, name)
     try:
         if run.running.aborted.is_set():
             return HelmResult(HelmOutcome.CANCELED, "aborted before it started")
-        result = await uninstall(run.deps, run.component(name), run.timeout)
+        result = await uninstall_component(run, run.component(name), kept)
     finally:
         run.running.helm_release = None
     return run.timed("uninstall", result, (clock.now() - started_at).total_seconds())

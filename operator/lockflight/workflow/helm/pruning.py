@@ -1,0 +1,358 @@
+"""Hand objects from one component to another, and delete those that none has. See policy/live/pruning.py.
+
+Each step starts from Helm's storage and from what is live, so another process can continue after a crash. All raise
+PortError.
+"""
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+
+from lockflight.api.address import cluster_of, namespace_in
+from lockflight.api.deployer import tool_in
+from lockflight.policy.environments.revisions import newest_revision
+from lockflight.policy.environments.targets import obsolete_helm_releases
+from lockflight.policy.live.canary_objects import is_canary
+from lockflight.policy.live.facts import has_pods, ref_of
+from lockflight.policy.live.ownership import is_owned_by, metadata_to_hand_over, metadata_to_leave_behind, owner_of
+from lockflight.policy.live.pruning import (
+    Identity,
+    annotations_to_unspare,
+    by_identity,
+    is_spared,
+    metadata_to_spare,
+    recent_revisions,
+    stands_in_the_way,
+    used_by_pods,
+)
+from lockflight.policy.plans.data_objects import claim_templates, has_keys, holds_data, object_name
+from lockflight.policy.plans.definitions import DIGEST_LABEL, is_definition
+from lockflight.policy.plans.removals import LiveData, claims_of, is_custom
+from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
+from lockflight.policy.tools.artifact import is_kept
+from lockflight.policy.tools.handover import revisions_in_effect
+from lockflight.policy.tools.objects import Manifest, at
+from lockflight.ports.deployer import Rollback
+from lockflight.ports.errors import PortError, RefusedError
+from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
+from lockflight.workflow.helm.deployers import stop_tools, uninstall
+from lockflight.workflow.helm.live_metadata import edit_metadata
+from lockflight.workflow.helm.pin import ActionError, Component, Transfer
+from lockflight.workflow.helm.run import PlannedRun, Run, succeeded
+from lockflight.workflow.plans.removals import read_claims
+
+_Versions = Mapping[Identity, Sequence[Manifest]]
+"""The manifests that some revisions have of each object."""
+
+
+async def plan_transfer(
+    run: Run, helm_release: str, action: HelmJob | Rollback, returns_to: Iterable[Revision]
+) -> Component | HelmResult:
+    """The component with the objects that it gives up and gets, or the failure. Nothing is changed yet.
+
+    ``returns_to``: in a rollback, the revisions of all components.
+    """
+    if isinstance(action, HelmJob):
+        objects = by_identity(action.approved.planned, run.namespace)
+    else:
+        objects = await _objects(run, action.revision)
+    component = run.component(helm_release)
+    taken = await _find_taken(run, component, objects, action)
+    if isinstance(taken, HelmResult):
+        return taken
+    dropped = {key: each for key, each in (await _versions(run, component.in_effect)).items() if key not in objects}
+    wanted = await _wanted(run, returns_to) if dropped else set()
+    spared, delayed = [], []
+    for key, (ref, live) in (await _read_live(run, dropped)).items():
+        if owner_of(live, namespace_in(run.namespace)) != helm_release and key not in wanted:
+            continue
+        if key in wanted or await _holds_data(run, dropped[key], live):
+            spared.append(ref)
+        elif not stands_in_the_way(live):
+            delayed.append(ref)
+    keys = {key for key, obj in objects.items() if ref_of(obj, run.namespace) in taken}
+    donors = await _donors_with_tools(run, helm_release, keys)
+    return replace(component, transfer=Transfer(tuple(spared), tuple(delayed), taken, donors))
+
+
+async def _find_taken(
+    run: Run, component: Component, objects: Mapping[Identity, Manifest], action: HelmJob | Rollback
+) -> dict[Ref, str] | HelmResult:
+    """The existing objects that the component gets, with their owners. Those of other applications stay theirs."""
+    name, namespace, own = component.helm_release, namespace_in(run.namespace), _own_helm_releases(run)
+    deployer = run.effective.spec.deployer if run.effective is not None else None
+    helm_checks_owners = isinstance(action, HelmJob) and tool_in(deployer, cluster_of(run.namespace)) is None
+    running = await _versions(run, (each for each in component.in_effect if each.status is HelmStatus.DEPLOYED))
+    # A rollback also gets back what was taken from the revision that still counts as deployed.
+    new = [obj for key, obj in objects.items() if key not in running or (isinstance(action, Rollback) and own[1:])]
+    if helm_checks_owners and not run.revisions:
+        new = [obj for obj in new if holds_data(obj) or has_keys(obj) or claim_templates(obj) or is_kept(obj)]
+    found = await _readable(run, [ref_of(obj, run.namespace) for obj in new], run.deps.target.metadata)
+    owners = {ref: owner for ref, live in found.items() if (owner := owner_of(live, namespace))}
+    others = set(owners.values()).difference(own)
+    installed = {each.helm_release for each in await run.deps.helm.revisions(run.namespace, None)} if others else ()
+    releases = run.deps.store.siblings(run.promotion.metadata.namespace, run.application).values() if others else ()
+    former = {each for release in releases for each in release.spec.helm_releases() if each not in installed}
+    taken = {}
+    for ref, owner in owners.items():
+        live = found[ref]
+        if owner in own or owner in former:
+            if is_spared(live) or not is_owned_by(live, namespace, name):
+                taken[ref] = owner
+        elif not helm_checks_owners and not is_definition(live) and (owner in installed or "/" in owner):
+            message = (
+                f"{ref} belongs to Helm release {owner} of another application: remove it there, or rename it here"
+            )
+            return HelmResult(HelmOutcome.FAILED, message, summary=message)
+    return taken
+
+
+async def _wanted(run: Run, returns_to: Iterable[Revision]) -> set[Identity]:
+    """The objects that the application has when all of its components are applied."""
+    wanted = set(await _versions(run, (each for each in returns_to if each.revision)))
+    is_backing_out = run.status.execution is not None and run.status.execution.remediation is not None
+    if isinstance(run, PlannedRun) and not is_backing_out:
+        wanted.update(*(await asyncio.to_thread(_planned, run)).values())
+    return wanted
+
+
+def _planned(run: PlannedRun) -> dict[str, set[Identity]]:
+    """By Helm release, the objects of the plan. Slow: call it in a thread."""
+    planned: dict[str, set[Identity]] = defaultdict(set)
+    for component in run.planned.plan.components:
+        if (approval := run.planned.approved.get(component.name)) is not None:
+            revision = 2 if any(each.helm_release == component.helm_release for each in run.revisions) else 1
+            planned[component.helm_release].update(by_identity(approval.of(revision).planned, run.namespace))
+    return planned
+
+
+async def _donors_with_tools(run: Run, helm_release: str, taken: set[Identity]) -> tuple[Component, ...]:
+    if not taken or not any(each.tool for each in run.revisions):
+        return ()
+    revisions = await run.history()
+    others = (replace(run.component(name), revisions=revisions) for name in _own_helm_releases(run))
+    with_tools = [each for each in others if each.helm_release != helm_release and each.tools]
+    return tuple([each for each in with_tools if not taken.isdisjoint(await _versions(run, each.in_effect))])
+
+
+async def has_lost_objects(run: Run, revision: Revision) -> bool:
+    """Whether another component has applied objects of a revision since."""
+    others = set(_own_helm_releases(run)) - {revision.helm_release}
+    refs = [ref_of(obj, run.namespace) for obj in (await _objects(run, revision)).values()] if others else []
+    found = await _readable(run, refs, run.deps.target.metadata)
+    return any(owner_of(live, namespace_in(run.namespace)) in others for live in found.values())
+
+
+async def find_donors(run: Run, verified: Mapping[str, Revision | None]) -> list[Revision]:
+    """Of the ``verified`` revisions, those with objects that an unverified revision of another component has."""
+    own = _own_helm_releases(run)
+    targets = {name: revision for name in own if (revision := verified.get(name)) is not None}
+    donors = []
+    for name, target in targets.items():
+        unverified = [
+            each
+            for each in run.revisions
+            if each.helm_release in own
+            and each.helm_release != name
+            and each.revision > (targets[each.helm_release].revision if each.helm_release in targets else 0)
+        ]
+        if unverified and (await _objects(run, target)).keys() & (await _versions(run, unverified)).keys():
+            donors.append(target)
+    return donors
+
+
+async def takes_workloads(run: Run, helm_release: str) -> bool:
+    """Whether the component has a workload that a back-out returns to another one."""
+    rows = [row for row in run.status.components if row.previous_revision]
+    objects = await _versions(run, run.component(helm_release).in_effect)
+    targets = (run.component(row.helm_release).revision(row.previous_revision) for row in rows)
+    return bool(objects) and any(
+        key in objects and has_pods(each[0]) for key, each in (await _versions(run, targets)).items()
+    )
+
+
+async def prune(run: Run, may_delete: Collection[str] = ()) -> list[str]:
+    """Once a release is ready, delete what it no longer has. Returns the objects with data that are kept.
+
+    Most releases drop nothing, and need no request.
+    """
+    if isinstance(run, PlannedRun):
+        history, names = run.target_history, [row.helm_release for row in run.status.components]
+        recent = {name: set(await _versions(run, recent_revisions(history, name))) for name in names}
+        planned = await asyncio.to_thread(_planned, run) if any(recent.values()) else defaultdict(set)
+        if all(objects <= planned[name] for name, objects in recent.items()):
+            return []
+    return [*(await _settle(run, await _read_account(run), may_delete, deletes=True)).values()]
+
+
+async def settle(run: Run, *, deletes: bool) -> list[str]:
+    """After a failure, leave each object with a component that has it. With ``deletes``, also prune."""
+    account = await _read_account(run)
+    # The failure may have come between the preparation of the objects and the revision.
+    kept = await _settle(run, replace(account, unsettled=account.versions.keys()), (), deletes=deletes)
+    return [*kept.values()]
+
+
+async def uninstall_component(
+    run: Run, component: Component, kept: list[str], may_delete: Collection[str] = ()
+) -> HelmResult:
+    """Uninstall it, without what another component has, and without data. That is added to ``kept``."""
+    if (failure := await stop_tools(run.deps, component, run.timeout)) is not None:
+        return failure
+    name = component.helm_release
+    try:
+        with_data = await _settle(run, await _read_account(run, name), may_delete, deletes=True)
+    except RefusedError as error:
+        return ActionError(run.shown(f"the API server refused a request: {error}")).result()
+    if run.running.helm_release is not None and run.running.aborted.is_set():
+        return HelmResult(HelmOutcome.CANCELED, "aborted before it started")
+    result = await uninstall(run.deps, component, run.timeout, may_delete)
+    kept += with_data.values()
+    if succeeded(result):
+        # So that plain Helm can take them again, too. Lockflight does not need it.
+        with suppress(PortError):
+            await edit_metadata(run.deps, run.namespace, [*with_data], lambda *_: metadata_to_hand_over(name))
+    return result
+
+
+async def objects_that_stay(run: Run, revision: Revision, refs: Collection[Ref]) -> set[Ref]:
+    """Those of ``refs`` that uninstalling the component of ``revision`` would not delete."""
+    account = await _read_account(run, revision.helm_release)
+    asked = {key: each for key, each in account.versions.items() if ref_of(each[-1], run.namespace) in refs}
+    return {
+        ref
+        for key, (ref, live) in (await _read_live(run, asked)).items()
+        if key in account.holders or await _holds_data(run, asked[key], live)
+    }
+
+
+@dataclass(frozen=True, slots=True)
+class _Account:
+    """The objects in the recent revisions of an application."""
+
+    versions: _Versions
+    holders: Mapping[Identity, Sequence[str]]
+    """The Helm releases that have an object now, first those of the promotion."""
+    unsettled: Collection[Identity]
+    """Those that a component has given up."""
+    leaving: str
+    """The Helm release that is about to be uninstalled, if any."""
+    left_to_helm: Collection[Identity]
+    """The objects of its newest revision, which are all that Helm looks at."""
+
+
+async def _read_account(run: Run, leaving: str = "") -> _Account:
+    history = replace(run.target_history, revisions=await run.history())
+    versions, holders, unsettled = defaultdict[Identity, list[Manifest]](list), dict[Identity, list[str]](), set()
+    for name in dict.fromkeys((*_own_helm_releases(run), *filter(None, [leaving]))):
+        in_effect = revisions_in_effect(history.revisions, name) if name != leaving else ()
+        recent, held = set[Identity](), set[Identity]()
+        for revision in dict.fromkeys((*recent_revisions(history, name), *in_effect)):
+            for key, obj in (await _objects(run, revision)).items():
+                versions[key] += [] if obj in versions[key] else [obj]
+                (held if revision in in_effect else recent).add(key)
+        for key in held:
+            holders.setdefault(key, []).append(name)
+        if leaving in ("", name):
+            unsettled |= recent - held
+    newest = newest_revision(history.revisions, leaving)
+    return _Account(versions, holders, unsettled, leaving, set(await _objects(run, newest)) if newest else ())
+
+
+async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, deletes: bool) -> dict[Ref, str]:
+    """Returns the objects that are kept for their data, with their names."""
+    namespace, own = namespace_in(run.namespace), {*_own_helm_releases(run), account.leaving} - {""}
+    held, kept, gone = dict[Ref, Sequence[str]](), dict[Ref, str](), dict[Identity, Manifest]()
+    unsettled = {key: account.versions[key] for key in sorted(account.unsettled)}
+    for key, (ref, live) in (await _read_live(run, unsettled)).items():
+        owner, name = owner_of(live, namespace), object_name(unsettled[key][-1], run.namespace)
+        # Lockflight has applied such a CRD from the folder crds since.
+        if owner not in own or (is_definition(live) and at(live, "metadata", "labels", DIGEST_LABEL)):
+            continue
+        if key in account.holders:
+            if is_spared(live) or owner not in account.holders[key]:
+                held[ref] = account.holders[key]
+        elif deletes and (is_spared(live) or owner == account.leaving):
+            if name not in may_delete and await _holds_data(run, unsettled[key], live):
+                kept[ref] = name
+            elif key not in account.left_to_helm and (is_spared(live) or not is_kept(live)):
+                gone[key] = live
+
+    def edit(ref: Ref, live: Manifest) -> Manifest | None:
+        if ref in kept:
+            return {**(metadata_to_spare(live) or {}), **metadata_to_leave_behind()}
+        metadata = {} if owner_of(live, namespace) in held[ref] else metadata_to_hand_over(held[ref][0])
+        return {**metadata, "annotations": {**metadata.get("annotations", {}), **annotations_to_unspare(live)}}
+
+    edited = [*held, *(kept if account.leaving else ())]
+    if edited or gone:
+        await run.fence()
+    await edit_metadata(run.deps, run.namespace, edited, edit)
+    await _delete_unused(run, account, gone)
+    return kept
+
+
+async def _delete_unused(run: Run, account: _Account, objects: Mapping[Identity, Manifest]) -> None:
+    held = (account.versions[key][-1] for key in account.holders) if objects else ()
+    workloads = {str(obj["metadata"]["name"]) for obj in held if has_pods(obj) or is_canary(obj)}
+    pods = (await run.deps.target.live(run.namespace, (), pods=True)).pods if workloads else ()
+    used = used_by_pods(pods, workloads)
+    # Workloads go before what they use.
+    for key, live in sorted(objects.items(), key=lambda item: not has_pods(item[1])):
+        if key not in used:
+            await run.deps.target.delete_object(run.namespace, live, orphan=False)
+
+
+def _own_helm_releases(run: Run) -> list[str]:
+    """Those of the promotion, then those that earlier releases of its application have left."""
+    names = [row.helm_release for row in run.status.components]
+    if run.release is not None:
+        releases = run.deps.store.siblings(run.promotion.metadata.namespace, run.application)
+        names += obsolete_helm_releases(run.revisions, run.release, releases)
+    return list(dict.fromkeys(names))
+
+
+async def _holds_data(run: Run, versions: Sequence[Manifest], live: Manifest) -> bool:
+    # A key that any of the revisions has is the chart's.
+    if all(holds_data(recorded, live) for recorded in versions):
+        return True
+    if not is_custom(live) or ref_of(live, run.namespace).namespace:
+        return False
+    claims, owners = await read_claims(run.deps, run.namespace)
+    return bool(claims_of(live, LiveData(owners, claims)))
+
+
+async def _objects(run: Run, revision: Revision) -> dict[Identity, Manifest]:
+    recorded = await run.deps.revision_cache.recorded(run.deps.helm, run.namespace, revision)
+    return by_identity(recorded.objects if recorded is not None else (), run.namespace)
+
+
+async def _versions(run: Run, revisions: Iterable[Revision]) -> _Versions:
+    versions = defaultdict(list)
+    for revision in revisions:
+        for key, obj in (await _objects(run, revision)).items():
+            versions[key].append(obj)
+    return dict(versions)
+
+
+async def _read_live(run: Run, versions: _Versions) -> dict[Identity, tuple[Ref, Manifest]]:
+    async def read(namespace: str, refs: Sequence[Ref]) -> Mapping[Ref, Manifest]:
+        return (await run.deps.target.live(namespace, refs, pods=False)).objects
+
+    keys = {ref_of(each[-1], run.namespace): key for key, each in versions.items()}
+    return {keys[ref]: (ref, live) for ref, live in (await _readable(run, list(keys), read)).items()}
+
+
+async def _readable(
+    run: Run, refs: Sequence[Ref], read: Callable[[str, Sequence[Ref]], Awaitable[Mapping[Ref, Manifest]]]
+) -> Mapping[Ref, Manifest]:
+    """A revision may have failed because the deployer must not touch an object. It cannot delete that one either."""
+    with suppress(RefusedError):
+        return await read(run.namespace, refs) if refs else {}
+    found: dict[Ref, Manifest] = {}
+    for ref in refs:
+        with suppress(RefusedError):
+            found |= await read(run.namespace, [ref])
+    return found
