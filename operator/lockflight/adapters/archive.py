@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import ParamSpec, TypeVar
 from urllib.parse import urlsplit
 
+from lockflight.memory import MIB, files
 from lockflight.ports.audit import Archive
 from lockflight.ports.errors import TamperedError, UnreachableError
 
@@ -17,6 +18,9 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 _READ_ONLY = 0o440
+
+_LARGEST = 1024 * MIB
+"""Far more than a record or a backup has."""
 
 
 class FolderArchive:
@@ -63,7 +67,7 @@ class FolderArchive:
 
     def _read(self, name: str) -> bytes | None:
         try:
-            return (self._folder / name).read_bytes()
+            return files.read(self._folder / name, _LARGEST)
         except FileNotFoundError:
             return None
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from lockflight.memory import files as bounded
 from lockflight.policy.plans.values_file import NotAMappingError, read_values_file
 from lockflight.policy.plans.yaml import YamlError
 
@@ -71,14 +72,13 @@ def load_kubeconfig(files: str, context: str | None = None) -> Kubeconfig:
 
 def _read(path: Path) -> Mapping[str, Any]:
     try:
-        with path.open("rb") as file:
-            content = file.read(MAX_BYTES + 1)
+        content = bounded.read(path, MAX_BYTES)
+    except bounded.TooLargeError as error:
+        msg = f"{path} is not a kubeconfig: {error}"
+        raise KubeconfigFileError(msg) from error
     except OSError as error:
         msg = f"{path} cannot be read: {error.strerror}"
         raise KubeconfigFileError(msg) from error
-    if len(content) > MAX_BYTES:
-        msg = f"{path} is not a kubeconfig: it is larger than {MAX_BYTES // 2**20} MiB"
-        raise KubeconfigFileError(msg)
     try:
         return read_values_file(content)
     except NotAMappingError:

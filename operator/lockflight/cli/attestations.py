@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from lockflight.api.evidence import MOST_SIGNED
 from lockflight.cli.commands import CliError
+from lockflight.memory import files
 
 MAX_FILE_BYTES: Final = 64 * 1024 * 1024
 """A download has all attestations of a chart, and a bill of materials among them can be large."""
@@ -105,11 +106,11 @@ def _test_results(path: Path) -> Iterator[_TestResult]:
 
 def _documents(path: Path) -> Iterator[Any]:
     """The JSON documents in the file, at least one. Raises ValueError."""
-    with path.open("rb") as file:
-        data = file.read(MAX_FILE_BYTES + 1)
-    if len(data) > MAX_FILE_BYTES:
-        msg = f"it is larger than {MAX_FILE_BYTES >> 20} MiB: download only test results, with --predicate-type"
-        raise _UnfitError(msg)
+    try:
+        data = files.read(path, MAX_FILE_BYTES)
+    except files.TooLargeError as error:
+        msg = f"{error}: download only test results, with --predicate-type"
+        raise _UnfitError(msg) from error
     # Windows PowerShell redirects output as UTF-16.
     text = data.decode(json.detect_encoding(data)).lstrip()
     decoder, position = json.JSONDecoder(), 0

@@ -31,6 +31,7 @@ from lockflight.cli.client import Manifest
 from lockflight.cli.commands import CliError, Group, NotFoundError
 from lockflight.cli.objects import list_all
 from lockflight.cli.options import root_option
+from lockflight.memory import MIB, files
 
 POLICIES = ("lockflight-guard", "lockflight-guard-root")
 _FAILURE = "validation.policy.admission.k8s.io/validation_failure"
@@ -71,7 +72,7 @@ def events(lines: Iterable[str]) -> Iterator[Mapping[str, Any]]:
             inner = event.get("log") or event.get("properties", {}).get("log")
             if isinstance(inner, str):
                 event = json.loads(inner)
-        except (ValueError, AttributeError):
+        except (ValueError, AttributeError, RecursionError):
             continue
         if isinstance(event, dict) and event.get("kind") == "Event" and "auditID" in event:
             yield event
@@ -165,7 +166,7 @@ def try_(app: App, target: str, logs: tuple[IO[str], ...]) -> None:
     if not logs:
         _counts(app)
         return
-    refused = refusals((event for log in logs for event in events(log)), target)
+    refused = refusals((event for log in logs for event in events(_lines(log))), target)
     if app.as_data:
         output.show_data(app, [asdict(refusal) for refusal in refused])
         return
@@ -182,6 +183,14 @@ def try_(app: App, target: str, logs: tuple[IO[str], ...]) -> None:
         click.echo("\n".join(lines))
     if any(not refusal.line for refusal in refused):
         click.echo("\nAccess to the inside of pods and to Helm's release records cannot be allowed this way.")
+
+
+def _lines(log: IO[str]) -> Iterator[str]:
+    try:
+        yield from files.lines(log, 16 * MIB)
+    except OSError as error:
+        msg = f"--audit-log {log.name}: {error.strerror}: give a log with one event per line"
+        raise click.UsageError(msg) from error
 
 
 @guard.command("open")
@@ -287,10 +296,14 @@ def write_policies(folder: Path, values: IO[bytes] | None, root: str) -> None:
     from lockflight.admission.shipped import HEADER, static_files
     from lockflight.admission.writers import Guard
     from lockflight.api.identities import Identities
-    from lockflight.cli.releasespec import values_from
+    from lockflight.cli.releasespec import read_values
 
-    settings = values_from(values.read(), f"--values {values.name}") if values else {}
-    account = (settings.get("serviceAccount") or {}).get("name") or "lockflight"
+    settings = read_values(values, "--values") if values else {}
+    service_account = settings.get("serviceAccount") or {}
+    if not isinstance(service_account, dict):
+        msg = "the value serviceAccount is invalid: write its name in serviceAccount.name"
+        raise click.ClickException(msg)
+    account = service_account.get("name") or "lockflight"
     try:
         identities = Identities.model_validate(settings.get("identities") or {})
     except ValidationError as error:
@@ -298,18 +311,18 @@ def write_policies(folder: Path, values: IO[bytes] | None, root: str) -> None:
         raise click.ClickException(msg) from error
     try:
         guard = Guard.model_validate(settings.get("guard") or {})
-        files = dict(static_files(guard, root, f"system:serviceaccount:{root}:{account}", identities))
+        policies = dict(static_files(guard, root, f"system:serviceaccount:{root}:{account}", identities))
     except (ValidationError, KeyError, ValueError) as problem:
         msg = f"the value guard is invalid: {problem}"
         raise click.ClickException(msg) from problem
-    for name, text in files.items():
+    for name, text in policies.items():
         path = folder / name
         path.parent.mkdir(parents=True, exist_ok=True)
         # The API server may read the folder at any time, so a file is never incomplete.
         part = path.with_name(f".{path.name}.part")
         part.write_text(text, encoding="utf-8")
         part.replace(path)
-    for path in set(folder.glob("*/*.yaml")) - {folder / name for name in files}:
-        if path.read_text(encoding="utf-8").startswith(HEADER):
+    for path in set(folder.glob("*/*.yaml")) - {folder / name for name in policies}:
+        if files.beginning(path).startswith(HEADER.encode()):
             path.unlink()
-    click.echo(f"{len(files)} files written to {folder}")
+    click.echo(f"{len(policies)} files written to {folder}")

@@ -11,6 +11,8 @@ from typing import Any, Final
 
 import click
 
+from lockflight.memory import MIB
+from lockflight.memory.files import check
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
 
@@ -55,6 +57,8 @@ class LocalChart:
 
         ``values`` take precedence over ``files``. Raises click.ClickException.
         """
+        for file in files:
+            _check(file, 16 * MIB)
         command = [self.helm, "template", release, self.path, "--namespace", namespace, *self.options]
         command += [f"--api-versions={','.join(_APIS)}"]
         command += [f"--values={file}" for file in files]
@@ -74,6 +78,7 @@ class LocalChart:
 def downloaded(helm: str, chart: str, options: Sequence[str], *, in_repository: bool) -> Iterator[str]:
     """The path of a chart. One that is not on this machine is pulled once, with ``options``."""
     if not in_repository and Path(chart).exists():
+        _check(chart, 128 * MIB)
         yield str(Path(chart).absolute())
         return
     if chart.startswith((".", "/")) or (chart.endswith(".tgz") and "://" not in chart):
@@ -82,6 +87,15 @@ def downloaded(helm: str, chart: str, options: Sequence[str], *, in_repository: 
     with TemporaryDirectory() as folder:
         _run([helm, "pull", chart, "--destination", folder, *options])
         yield str(next(Path(folder).iterdir()))
+
+
+def _check(file: str, limit: int) -> None:
+    """Helm reads a file whole, and once for each rendering."""
+    try:
+        check(Path(file), limit)
+    except OSError as error:
+        msg = f"{file}: {error.strerror}"
+        raise click.ClickException(msg) from error
 
 
 def _run(command: Sequence[str], text: str | None = None) -> str:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import reduce
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 from urllib.parse import urlsplit, urlunsplit
 
 import click
@@ -27,6 +27,7 @@ from lockflight.api.release import (
     Source,
 )
 from lockflight.cli.commands import CliError
+from lockflight.memory import files
 from lockflight.policy.plans.values_file import NotAMappingError, merge_values, read_values_file
 from lockflight.policy.plans.yaml import YamlError
 from lockflight.policy.terms.versions import is_same_chart_version
@@ -184,15 +185,15 @@ def pair(text: str, option: str) -> tuple[str, str]:
     return name, value
 
 
-def read_values(path: str, option: str) -> dict[str, Any]:
+def read_values(path: str | Path | IO[bytes], option: str) -> dict[str, Any]:
     """Helm values from a YAML or JSON file of at most 1 MiB. Raises click.UsageError."""
+    source = f"{option} {path if isinstance(path, str | Path) else path.name}"
     try:
-        with Path(path).open("rb") as file:
-            data = file.read(MAX_BYTES + 1)
+        data = files.read(Path(path) if isinstance(path, str | Path) else path, MAX_BYTES)
     except OSError as error:
-        msg = f"{option} {path}: {error.strerror}"
+        msg = f"{source}: {error.strerror}"
         raise click.UsageError(msg) from error
-    return values_from(data, f"{option} {path}")
+    return values_from(data, source)
 
 
 def values_from(data: bytes, source: str) -> dict[str, Any]:

@@ -20,9 +20,9 @@ from lockflight.cli.commands import FAILED, Group
 from lockflight.cli.options import DURATION, root_option
 from lockflight.cli.releasespec import read_values
 from lockflight.insight.doctor.survey import Finding, Level
+from lockflight.memory import files
 
 _LOGIN_KEYS: Final = ("clientId", "clientSecret", "username", "password", "apiKey", "token")
-_MAX_KEY_BYTES: Final = 64 * 1024
 _MARKS: Final = {Level.OK: "ok", Level.WARNING: "warning", Level.PROBLEM: "PROBLEM"}
 
 
@@ -104,8 +104,7 @@ def _login_in(folder: Path) -> Mapping[str, bytes]:
     secret = {}
     for file in (folder / key for key in _LOGIN_KEYS if (folder / key).is_file()):
         try:
-            with file.open("rb") as content:
-                secret[file.name] = content.read(_MAX_KEY_BYTES)
+            secret[file.name] = files.read(file, files.MAX_KEY_BYTES)
         except OSError as error:
             msg = f"--login {file}: {error.strerror}"
             raise click.UsageError(msg) from error

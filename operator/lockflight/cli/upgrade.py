@@ -21,7 +21,7 @@ from lockflight.cli.client import Api, Manifest
 from lockflight.cli.commands import FAILED, CliError, ForbiddenError, Group, NotFoundError
 from lockflight.cli.objects import first_problem, parse
 from lockflight.cli.options import root_option
-from lockflight.cli.releasespec import values_from
+from lockflight.cli.releasespec import read_values
 from lockflight.insight.upgrade import Finding, Installation, Level, findings
 from lockflight.policy.terms.persons import Persons, persons_of, persons_with
 
@@ -77,7 +77,7 @@ def _show(found: Sequence[Finding]) -> None:
 
 
 def _persons(values: IO[bytes]) -> Persons:
-    settings = values_from(values.read(), f"--values {values.name}")
+    settings = read_values(values, "--values")
     try:
         return persons_with(Identities.model_validate(settings.get("identities") or {}))
     except ValidationError as error:

@@ -17,6 +17,8 @@ from fpdf.fonts import FontFace, TTFFont
 
 from lockflight.insight.documents.cover import SIGNATURE
 from lockflight.insight.documents.model import Block, Document, Facts, Listed, Paragraph, Section, Table
+from lockflight.memory import MIB
+from lockflight.memory.files import check
 
 FONT_VARIABLE: Final = "LOCKFLIGHT_PDF_FONT"
 """The variable that names a font file for characters that the built-in font lacks."""
@@ -139,6 +141,7 @@ class _Pdf(FPDF):
     def _add_fallback(self, file: Path) -> frozenset[int]:
         """The characters of the font."""
         try:
+            check(file, 256 * MIB)
             self.add_font(_ADDED_FONT, "", file)
         except Exception as error:
             # fontTools raises all kinds of errors for a damaged file.

@@ -233,3 +233,16 @@ def test_rights_are_derived_from_the_overlay_of_each_environment(api: FakeApi) -
         "production": [["httproutes"]]
     }
     assert run(api, "stack", "rights", *overlays).exit_code == 2
+
+
+@pytest.mark.parametrize("name", ["Kustomization.yaml", "KUSTOMIZATION.YML", "kustomization"])
+@pytest.mark.parametrize("head", ["", "apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n"])
+def test_a_misnamed_kustomization_is_named_as_such(api: FakeApi, name: str, head: str) -> None:
+    _write("overlay/A-patch.yaml", "- op: remove")
+    _write(f"overlay/{name}", f"{head}resources: []")
+    _assert_refused(api, _create(api, "overlay"), f"overlay/{name} is a kustomization, but Kustomize does not know")
+
+
+def test_an_object_of_flux_may_be_in_a_file_named_like_a_kustomization() -> None:
+    text = "apiVersion: kustomize.toolkit.fluxcd.io/v1\nkind: Kustomization\nmetadata: {name: a}"
+    assert [each.title for each in read_objects(_write("flux/Kustomization.yaml", text).parent)] == ["Kustomization a"]

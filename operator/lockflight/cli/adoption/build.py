@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from pathlib import Path
 from tempfile import mkdtemp
-from typing import Any, Final
+from typing import IO, Any, Final
 
 from lockflight.cli.adoption.origin import Folder, GitPath, Parameter, Part, ValuesFile
 from lockflight.cli.adoption.texts import substitute, with_parameter
@@ -22,6 +22,8 @@ from lockflight.cli.manifests.programs import DIGEST_LINE
 from lockflight.cli.manifests.sources import KUSTOMIZATIONS, SUFFIXES, read_objects
 from lockflight.cli.releasespec import merged, read_values, values_from, without_credentials
 from lockflight.cli.yaml_output import dump_documents
+from lockflight.memory import MIB
+from lockflight.memory import files as bounded
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.manifests import objects_in
@@ -103,7 +105,7 @@ class Builder:
         printed = _run(self.helm, "pull", *self._transport, *where, f"--destination={folder}", "--", reference)
         archive = next(folder.iterdir())
         found = DIGEST_LINE.search(printed) if "oci" in chart else None
-        digest = found[1] if found else f"sha256:{hashlib.sha256(archive.read_bytes()).hexdigest()}"
+        digest = found[1] if found else f"sha256:{hashlib.sha256(_content(archive)).hexdigest()}"
         # The tag of a chart that is named by its digest need not be a version.
         version = {"version": str(_chart_metadata(archive)["version"])} if "digest" in chart else {}
         return archive, {**chart, **version, "digest": digest}
@@ -119,7 +121,7 @@ class Builder:
         _run(self.helm, "package", str(folder), f"--destination={packaged}")
         archive = next(packaged.iterdir())
         metadata = _chart_metadata(archive)
-        return archive, GeneratedChart(metadata["name"], str(metadata["version"]), archive.read_bytes())
+        return archive, GeneratedChart(metadata["name"], str(metadata["version"]), _content(archive))
 
     def _render(self, part: Part, namespace: str, archive: Path, chart: Mapping[str, str] | GeneratedChart) -> Built:
         values: dict[str, Any] = {}
@@ -137,7 +139,7 @@ class Builder:
     def _values_in(self, file: ValuesFile, archive: Path) -> Mapping[str, Any]:
         if isinstance(file.place, GitPath):
             name, path = file.place.path, self._checked_out(file.place)
-            content = path.read_bytes() if path.is_file() else None
+            content = _content(path) if path.is_file() else None
         else:
             name, content = file.place, _file_in_chart(archive, file.place)
         if content is None and not file.is_optional:
@@ -181,7 +183,7 @@ def _entries(root: Path, folder: Path, selection: Folder) -> Iterator[Path]:
             if is_selected and entry.suffix == ".jsonnet":
                 msg = f"{name} is Jsonnet: run that in CI, and release its output with release create --take-over"
                 raise CliError(msg)
-            if is_selected and entry.suffix in SUFFIXES and b"apiVersion" in entry.read_bytes().replace(b"\0", b""):
+            if is_selected and entry.suffix in SUFFIXES and b"apiVersion" in _content(entry).replace(b"\0", b""):
                 yield entry
         elif selection.recurse and any((entry / each).is_file() for each in KUSTOMIZATIONS):
             yield entry
@@ -225,7 +227,15 @@ def _file_in_chart(archive: Path, path: str) -> bytes | None:
     with tarfile.open(archive) as files:
         member = next((each for each in files if each.name.partition("/")[2] == os.path.normpath(path)), None)
         content = files.extractfile(member) if member else None
-        return content.read() if content else None
+        return _content(content, path) if content else None
+
+
+def _content(file: Path | IO[bytes], name: str | None = None) -> bytes:
+    try:
+        return bounded.read(file, 128 * MIB)
+    except OSError as error:
+        msg = f"{name or file}: {error.strerror}"
+        raise CliError(msg) from error
 
 
 def _has_commit(clone: Path, revision: str) -> bool:

@@ -15,12 +15,15 @@ from lockflight.cli.options import root_option
 from lockflight.insight import audit
 from lockflight.insight.audit import MANIFEST, SIGNATURE, Chain, InvalidPack
 from lockflight.insight.views.audit import left
+from lockflight.memory import MIB
+from lockflight.memory import files as bounded
 from lockflight.operations.packs import evidence_pack, tar_archive
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
 from lockflight.ports.audit import Archive
 
 _LARGEST = 512 * 1024 * 1024
 """Maximum size of an unpacked evidence pack, which is untrusted."""
+_LARGEST_CHECKPOINT = 16 * MIB
 
 
 key_option = click.option(
@@ -38,8 +41,8 @@ def heads_of(files: Iterable[Path], key: Path | None) -> dict[str, tuple[Head, .
     by_stack: dict[str, set[Head]] = {}
     for file in files:
         try:
-            checkpoint = parse_checkpoint(file.read_bytes())
-        except (OSError, InvalidCheckpoint) as problem:
+            checkpoint = parse_checkpoint(_content(file, _LARGEST_CHECKPOINT))
+        except InvalidCheckpoint as problem:
             msg = f"{file}: {problem}"
             raise CliError(msg) from problem
         if key is None:
@@ -71,7 +74,10 @@ def read(source: Path) -> dict[str, bytes]:
     try:
         if source.is_dir():
             paths = sorted(path for path in source.rglob("*") if path.is_file())
-            return {path.relative_to(source).as_posix(): path.read_bytes() for path in paths}
+            if sum(path.stat().st_size for path in paths) > _LARGEST:
+                raise bounded.TooLargeError(_LARGEST)
+            return {path.relative_to(source).as_posix(): bounded.read(path, _LARGEST) for path in paths}
+        bounded.check(source, _LARGEST)
         return _untar(source)
     except (OSError, tarfile.TarError, EOFError, zlib.error) as problem:
         msg = f"{source} cannot be read: {problem}"
@@ -84,8 +90,8 @@ def sign(files: Mapping[str, bytes], key: Path) -> bytes:
     from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
     try:
-        loaded = load_pem_private_key(key.read_bytes(), password=None)
-    except (OSError, ValueError, TypeError) as problem:
+        loaded = load_pem_private_key(_content(key, bounded.MAX_KEY_BYTES), password=None)
+    except (ValueError, TypeError) as problem:
         msg = (
             f"{key} is not an unencrypted private key in PEM format: create one with openssl genpkey -algorithm ed25519"
         )
@@ -108,8 +114,8 @@ def signed(content: bytes, signature: bytes, key: Path) -> bool:
     from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
     try:
-        loaded = load_pem_public_key(key.read_bytes())
-    except (OSError, ValueError) as problem:
+        loaded = load_pem_public_key(_content(key, bounded.MAX_KEY_BYTES))
+    except ValueError as problem:
         msg = f"{key} is not a public key in PEM format: write it with openssl pkey -in PRIVATE_KEY -pubout"
         raise CliError(msg) from problem
     if not isinstance(loaded, Ed25519PublicKey):
@@ -120,6 +126,14 @@ def signed(content: bytes, signature: bytes, key: Path) -> bool:
     except InvalidSignature:
         return False
     return True
+
+
+def _content(file: Path, limit: int) -> bytes:
+    try:
+        return bounded.read(file, limit)
+    except OSError as error:
+        msg = f"{file}: {error.strerror}"
+        raise CliError(msg) from error
 
 
 def _untar(source: Path) -> dict[str, bytes]:

@@ -9,6 +9,7 @@ import click
 
 from lockflight.adapters.archive import open_archive
 from lockflight.cli.commands import CliError
+from lockflight.memory import files
 from lockflight.operations.trail import T as T
 from lockflight.operations.trail import archived as archived
 from lockflight.operations.trail import archived_stacks as archived_stacks
@@ -50,6 +51,12 @@ def archive_options(command: F) -> F:
 
 
 def _opened(location: str, endpoint: str, region: str, keys: Path | None) -> Archive:
+    for file in (keys / "accessKey", keys / "secretKey") if keys else ():
+        try:
+            files.check(file, files.MAX_KEY_BYTES)
+        except OSError as error:
+            msg = f"--archive-keys {file}: {error.strerror}"
+            raise CliError(msg) from error
     try:
         return open_archive(location, endpoint=endpoint, region=region, credentials=keys, personal_login=True)
     except ValueError as problem:

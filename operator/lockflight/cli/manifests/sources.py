@@ -13,7 +13,7 @@ from typing import Any, Final
 from lockflight.cli import output
 from lockflight.cli.commands import CliError
 from lockflight.cli.manifests.programs import kustomize
-from lockflight.memory import MIB
+from lockflight.memory import MIB, files
 from lockflight.policy.plans.manifests import ManifestError, objects_in
 from lockflight.policy.plans.values_file import decode_text
 from lockflight.policy.plans.yaml import YamlError, read_document, read_documents
@@ -67,7 +67,10 @@ def read_objects(path: Path) -> list[SourceObject]:
                 output.note(f"{path}: {warning.removeprefix('# ')}")
             objects = _parse(built, path)
         else:
-            objects = [obj for file in _files(path) for obj in _parse(_read(file), file)]
+            found = list(_files(path))
+            # A misnamed kustomization is read first, because it explains why the files beside it are no manifests.
+            read = {file: _read(file) for file in sorted(found, key=_is_like_kustomization, reverse=True)}
+            objects = [obj for file in found for obj in read[file]]
     except OSError as error:
         msg = f"{error.filename or path}: {error.strerror}"
         raise CliError(msg) from error
@@ -92,19 +95,40 @@ def _files(path: Path, parents: tuple[Path, ...] = ()) -> Iterator[Path]:
         if entry.name == "Chart.yaml":
             msg = f"{path} is a Helm chart: push it, and name it with --chart or --component"
             raise CliError(msg)
-        if not entry.name.startswith(".") and (entry.is_dir() or entry.suffix.lower() in SUFFIXES):
+        is_read = entry.is_dir() or entry.suffix.lower() in SUFFIXES or _is_like_kustomization(entry)
+        if is_read and not entry.name.startswith("."):
             yield from _files(entry, (*parents, path.resolve()))
 
 
-def _read(file: Path) -> bytes:
-    with file.open("rb") as stream:
-        return stream.read(MAX_BYTES + 1)
+def _read(file: Path) -> list[SourceObject]:
+    try:
+        data = files.read(file, MAX_BYTES)
+    except files.TooLargeError as error:
+        raise _too_large(file) from error
+    if _is_like_kustomization(file) and not _has_manifests(data, file):
+        msg = f"{file} is a kustomization, but Kustomize does not know this name: rename it to kustomization.yaml"
+        raise CliError(msg)
+    return _parse(data, file)
+
+
+def _is_like_kustomization(file: Path) -> bool:
+    return file.name.lower() in (name.lower() for name in KUSTOMIZATIONS)
+
+
+def _has_manifests(data: bytes, file: Path) -> bool:
+    """Flux has a kind Kustomization too, which is an ordinary object."""
+    with suppress(CliError):
+        return not any(str(obj.content.get("apiVersion")).startswith("kustomize.config.") for obj in _parse(data, file))
+    return False
+
+
+def _too_large(path: Path) -> CliError:
+    return CliError(f"{path} has more than {MAX_BYTES // MIB} MiB: split it into components")
 
 
 def _parse(data: bytes, path: Path) -> list[SourceObject]:
     if len(data) > MAX_BYTES:
-        msg = f"{path} has more than {MAX_BYTES // MIB} MiB: split it into components"
-        raise CliError(msg)
+        raise _too_large(path)
     try:
         # Files that were joined keep their byte order marks.
         text = decode_text(data).replace("\n\ufeff", "\n")

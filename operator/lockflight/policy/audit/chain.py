@@ -1,7 +1,6 @@
 """The audit trail as a hash chain of records: sealing, verification, checkpoints, and the rules that are in force."""
 
 import base64
-import binascii
 import hashlib
 import json
 from collections.abc import Container, Iterable, Iterator, Mapping
@@ -303,7 +302,7 @@ def parse_checkpoint(content: bytes) -> Checkpoint:
         heads = {str(row["stack"]): Head(int(row["sequence"]), str(row["hash"])) for row in inner["chains"]}
         signature = base64.b64decode(data["signature"], validate=True)
         return Checkpoint(str(inner["at"]), heads, signed_bytes(inner), signature)
-    except (ValueError, KeyError, TypeError, binascii.Error, rfc8785.CanonicalizationError) as problem:
+    except (ValueError, LookupError, TypeError, OverflowError, RecursionError) as problem:
         if isinstance(problem, InvalidCheckpoint):
             raise
         msg = f"this is not a valid checkpoint: {type(problem).__name__} {problem}"

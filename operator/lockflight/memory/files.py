@@ -1,0 +1,66 @@
+"""Reads the files that people name. Any of them can be huge, and a pipe or a device has no size and may never end."""
+
+import errno
+import os
+from collections.abc import Iterator
+from contextlib import nullcontext, suppress
+from pathlib import Path
+from typing import IO, Final
+
+from lockflight.memory import MIB
+
+CHUNK_BYTES: Final = 256 * 1024
+MAX_KEY_BYTES: Final = 64 * 1024
+"""For a key, a password, or a token."""
+
+
+class TooLargeError(OSError):
+    """A file exceeds its limit. Like other errors of files, it has the cause in ``strerror``."""
+
+    def __init__(self, limit: int, what: str = "it") -> None:
+        size = f"{limit // MIB} MiB" if limit >= MIB else f"{limit} bytes"
+        super().__init__(errno.EFBIG, f"{what} is larger than {size}")
+
+    def __str__(self) -> str:
+        return str(self.strerror)
+
+
+def chunks(source: Path | IO[bytes], limit: int) -> Iterator[bytes]:
+    """The content, piece by piece. Raises OSError; TooLargeError as soon as it is known to exceed ``limit``."""
+    if isinstance(source, Path) and source.stat().st_size > limit:
+        raise TooLargeError(limit)
+    with source.open("rb") if isinstance(source, Path) else nullcontext(source) as file:
+        size = 0
+        while chunk := file.read(CHUNK_BYTES):
+            size += len(chunk)
+            if size > limit:
+                raise TooLargeError(limit)
+            yield chunk
+
+
+def read(source: Path | IO[bytes], limit: int) -> bytes:
+    """The whole content. Raises OSError, or TooLargeError."""
+    return b"".join(chunks(source, limit))
+
+
+def beginning(path: Path) -> bytes:
+    """The first piece of a file of any size. Raises OSError."""
+    with path.open("rb") as file:
+        return file.read(CHUNK_BYTES)
+
+
+def lines(file: IO[str], limit: int) -> Iterator[str]:
+    """The lines of a file of any size. Raises OSError, or TooLargeError if one has more than ``limit`` characters."""
+    while line := file.readline(limit + 1):
+        if len(line) > limit:
+            raise TooLargeError(limit, "a line in it")
+        yield line
+
+
+def check(path: Path, limit: int) -> None:
+    """For a file that a library or another program reads, and which reports a missing one. Raises OSError."""
+    with suppress(FileNotFoundError):
+        if path.stat().st_size > limit:
+            raise TooLargeError(limit)
+        if not (path.is_file() or path.is_dir() or path == Path(os.devnull)):
+            raise OSError(errno.EINVAL, "it is a pipe or a device: save its content in a file")
