@@ -15,7 +15,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.attestations import Attestation, read_attestation
 from lockflight.cli.commands import CliError
-from lockflight.cli.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports
+from lockflight.cli.evidence import DEFAULT_TYPES, ParsedEvidence, ReportsCommand, from_reports, ignore_option
 from lockflight.cli.objects import first_problem, get, signed_entry, wait_for
 from lockflight.cli.options import DURATION, RoleType, attested_argument, comment_option
 from lockflight.cli.readers import LEVELS, Format, ReportError, read_source
@@ -36,6 +36,7 @@ class EvidenceOptions:
     reviewers: tuple[str, ...] = ()
     authors: tuple[str, ...] = ()
     attestation: Path | None = None
+    ignored_reports: Sequence[str] = ()
 
 
 def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta) -> None:
@@ -129,7 +130,7 @@ def _read_report(options: EvidenceOptions) -> ParsedEvidence | None:
         msg = "a report already contains the result: give only one of --result and --junit or --sarif"
         raise click.UsageError(msg)
     try:
-        sources = [read_source(path, [each]) for path, each in paths]
+        sources = [read_source(path, [each], options.ignored_reports) for path, each in paths]
         return from_reports(options.kind or DEFAULT_TYPES[paths[0][1]], sources, options.fail_on)
     except ReportError as error:
         raise CliError(str(error)) from error
@@ -158,8 +159,15 @@ RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 @click.option(
     "--type", "kind", metavar="TYPE", type=RoleType(), help="Evidence type; for a report: unit-tests, static-analysis."
 )
-@click.option("--junit", type=_PATH, multiple=True, help="JUnit or TRX report, a folder, or a quoted glob; repeat.")
+@click.option(
+    "--junit",
+    type=_PATH,
+    multiple=True,
+    help="Report of tests or load tests (JUnit, TRX, NUnit, xUnit.net, Cucumber JSON, Robot Framework, JMeter, k6, "
+    "Gatling), a folder, or a quoted glob; repeat.",
+)
 @click.option("--sarif", type=_PATH, multiple=True, help="SARIF report, a folder, or a quoted glob; repeat.")
+@ignore_option
 @click.option("--attestation", type=_FILE, help="Signed results: DSSE envelopes or Sigstore bundles.")
 @click.option(
     "--fail-on",
@@ -198,6 +206,7 @@ def attest(
     authors: Sequence[str],
     timeout: timedelta,
     comment: str | None,
+    ignored_reports: Sequence[str] = (),
 ) -> None:
     """Attest evidence for a release or, with --step, report the result of an external step or verification.
 
@@ -220,7 +229,7 @@ def attest(
     options = EvidenceOptions(
         kind, junit, sarif, fail_on, result, role, reason, url, tuple(reviewers), tuple(authors), attestation
     )
-    on_release(app, name, options, timeout)
+    on_release(app, name, replace(options, ignored_reports=ignored_reports), timeout)
 
 
 def _step(app: App, promotion: str, step: str, role: str, result: str, comment: str | None) -> None:

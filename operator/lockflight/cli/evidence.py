@@ -16,6 +16,7 @@ from lockflight.cli.readers.files import MAX_BYTES, check_size, count_tests, rea
 from lockflight.cli.readers.sarif import count_findings
 from lockflight.cli.readers.text import decode
 from lockflight.cli.readers.xml_stream import MAX_DEPTH
+from lockflight.memory import files
 
 __all__ = [
     "DEFAULT_TYPES",
@@ -33,6 +34,7 @@ __all__ = [
     "from_junit",
     "from_reports",
     "from_sarif",
+    "ignore_option",
     "parse_evidence",
     "parse_junit",
     "parse_sarif",
@@ -45,6 +47,16 @@ DEFAULT_TYPES: Final = {Format.TESTS: UNIT_TESTS, Format.SARIF: STATIC_ANALYSIS}
 
 _WORD = re.compile(r"(?P<type>[a-z0-9][-a-z0-9]*)=(?P<result>Passed|Failed)(?::(?P<url>.+))?")
 _PATH = re.compile(r"(?:(?P<type>[a-z0-9][-a-z0-9]*)=)?(?P<path>[^\0]+)")
+
+ignore_option = click.option(
+    "--ignore-report",
+    "ignored_reports",
+    metavar="NAME",
+    multiple=True,
+    # --evidence needs it, wherever it is on the command line.
+    is_eager=True,
+    help="Leave this file, subfolder, or quoted glob out of a folder or glob of reports; repeat.",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +74,7 @@ def from_reports(kind: str, sources: Sequence[Source], fail_on: str = "error") -
     return ParsedEvidence(evidence, f"{kind}: {verdict.summary}")
 
 
-def parse_evidence(values: Sequence[str]) -> list[ParsedEvidence]:
+def parse_evidence(values: Sequence[str], leave_out: Sequence[str] = ()) -> list[ParsedEvidence]:
     """The evidence for ``TYPE=Passed[:URL]``, ``TYPE=Failed[:URL]``, and ``[TYPE=]PATH``. Raises click.BadParameter.
 
     The reports of each type are added up, in the place of the first one.
@@ -78,7 +90,7 @@ def parse_evidence(values: Sequence[str]) -> list[ParsedEvidence]:
             if word := _WORD.fullmatch(value):
                 entries.append(ParsedEvidence(Evidence.model_validate(word.groupdict())))
                 continue
-            for kind, source in _sources(value):
+            for kind, source in _sources(value, leave_out):
                 if kind not in sources:
                     entries.append(kind)
                 sources.setdefault(kind, []).append(source)
@@ -89,13 +101,13 @@ def parse_evidence(values: Sequence[str]) -> list[ParsedEvidence]:
         raise click.BadParameter(first_problem(error)) from error
 
 
-def _sources(value: str) -> list[tuple[str, Source]]:
+def _sources(value: str, leave_out: Sequence[str]) -> list[tuple[str, Source]]:
     """The reports that ``[TYPE=]PATH`` names, by type."""
     match = _PATH.fullmatch(value)
     if match is None or not (set(match["path"]) & set("./*?[") or Path(match["path"][:255]).exists()):
         msg = f"{value!r} is neither TYPE=Passed[:URL], TYPE=Failed[:URL] nor [TYPE=]PATH of a report or a folder"
         raise click.BadParameter(msg)
-    source = read_source(Path(match["path"]))
+    source = read_source(Path(match["path"]), leave_out=leave_out)
     if match["type"]:
         return [(match["type"], source)]
     by_type = {
@@ -114,7 +126,7 @@ class ReportsCommand(Command):
         extra = super().parse_args(ctx, args)
         if extra and not ctx.resilient_parsing:
             msg = f"Got unexpected extra argument ({extra[0]})"
-            if any(Path(argument).suffix in (".xml", ".trx", ".sarif", ".json") for argument in extra):
+            if any(Path(argument).suffix in (".xml", ".trx", ".sarif", ".json", ".jtl", ".csv") for argument in extra):
                 msg += ". Repeat the option for each report or, for a glob, put it in quotes."
             raise click.UsageError(msg, ctx)
         return extra
@@ -159,8 +171,7 @@ def parse_sarif(data: bytes) -> Sequence[str]:
 def read_report(path: Path) -> bytes:
     """The content of a report. Raises OSError, or ReportError if it is empty or too large."""
     check_size(path.stat().st_size)
-    with path.open("rb") as file:
-        data = file.read(MAX_BYTES + 1)
+    data = files.read(path, MAX_BYTES)
     if not data.strip():
         msg = "it is empty, so it cannot serve as evidence"
         raise ReportError(msg)

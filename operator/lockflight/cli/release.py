@@ -15,7 +15,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import AlreadyExistsError, CliError, Group, NotFoundError, TimedOutError
-from lockflight.cli.evidence import ParsedEvidence, ReportsCommand, parse_evidence
+from lockflight.cli.evidence import ParsedEvidence, ReportsCommand, ignore_option, parse_evidence
 from lockflight.cli.manifests.components import build_components, manifests_options, registry_for
 from lockflight.cli.objects import create as make
 from lockflight.cli.objects import first_problem, get, list_all, missing_operator, wait_for
@@ -116,10 +116,11 @@ def release() -> None:
     "--evidence",
     metavar="TYPE=Passed[:URL] | [TYPE=]PATH",
     multiple=True,
-    callback=lambda _context, _option, values: parse_evidence(values),
-    help="A result, or JUnit, TRX, or SARIF reports: a file, a folder, or a quoted glob; repeat. The reports of one "
-    "type are added up. Without TYPE, that is unit-tests or, for SARIF, static-analysis.",
+    callback=lambda context, _option, values: parse_evidence(values, context.params.get("ignored_reports", ())),
+    help="A result, or reports of tests, load tests, or scans, as for attest: a file, a folder, or a quoted glob; "
+    "repeat. The reports of one type are added up. Without TYPE, that is unit-tests or, for SARIF, static-analysis.",
 )
+@ignore_option
 @click.option("--from-git", is_flag=True, help="Read repository, revision, branch, tag, authors, and scope from Git.")
 @click.option("--repository", help="URL of the source repository.")
 @click.option("--revision", help="The commit.")
@@ -183,6 +184,7 @@ def create(
     take_over: bool = False,
     release_names: Sequence[str] = (),
     deletable: Sequence[str] = (),
+    ignored_reports: Sequence[str] = (),
 ) -> None:
     """Create a release, which is immutable.
 

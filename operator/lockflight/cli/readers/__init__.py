@@ -5,10 +5,11 @@
 
 import hashlib
 from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 
 from lockflight.cli.readers.files import Format, Report, Source, read_source
+from lockflight.cli.readers.kinds import GATLING_ASSERTIONS, GATLING_STATISTICS
 from lockflight.cli.readers.sarif_levels import LEVELS
 from lockflight.cli.readers.text import ReportError, quote
 from lockflight.cli.readers.totals import NO_TESTS, Totals
@@ -27,7 +28,8 @@ class Verdict:
 
 def judge(sources: Sequence[Source], fail_on: str = "error") -> Verdict:
     """Add up the reports. Findings of level ``fail_on`` and above fail. Raises ReportError if no test ran."""
-    reports = list({report.digest: report for source in sources for report in source.reports}.values())
+    everything = [report for source in sources for report in source.reports]
+    reports = list({report.digest: report for report in _with_load_tests_judged(everything)}.values())
     name = _some(list(dict.fromkeys(source.name for source in sources)))
     if len(reports) > 1:
         name += f" ({len(reports)} reports)"
@@ -45,10 +47,34 @@ def judge(sources: Sequence[Source], fail_on: str = "error") -> Verdict:
         parts += [", ".join(f"{findings[level]} {level}" for level in reversed(LEVELS)), f"{fail_on} and above fail"]
     if len(reports) > 1 and (failed := [report.path.name for report in tests if report.totals.failed]):
         parts.append(f"failures are in {_some(failed)}")
-    read = {report.path for source in sources for report in source.reports}
+    read = {report.path for report in everything}
+    if left_out := sorted({path for source in sources for path in source.left_out} - read):
+        parts.append(f"left out on request: {_some([path.name for path in left_out])}")
     if ignored := sorted({path for source in sources for path in source.ignored} - read):
         parts.append(f"other files are ignored: {_some([path.name for path in ignored])}")
     return Verdict(not has_failed, _digest(reports), f"{name}: {'; '.join(parts)}")
+
+
+def _with_load_tests_judged(reports: Sequence[Report]) -> Iterator[Report]:
+    """Gatling's assertions say how many requests may fail. Without them, its statistics can only show a failure."""
+    asserted = {
+        report.path.parent
+        for report in reports
+        if report.totals.tests and (report.kind is GATLING_ASSERTIONS or report.path.name == "assertions.xml")
+    }
+    for report in reports:
+        if report.kind is not GATLING_STATISTICS:
+            yield report
+        elif report.path.parent in asserted:
+            continue
+        elif report.totals.failed:
+            yield replace(report, is_summary=True)
+        else:
+            msg = (
+                f"{quote(report.path, 300)}: it is {GATLING_STATISTICS.name}, which have nothing to judge it by: "
+                "give assertions.json or assertions.xml from the same folder"
+            )
+            raise ReportError(msg)
 
 
 def _add_up(reports: Sequence[Report]) -> Totals:

@@ -3,55 +3,62 @@
 import hashlib
 import os
 import re
+import shlex
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
-from enum import Enum
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatch
 from itertools import chain
 from pathlib import Path
-from typing import BinaryIO, Final, NoReturn
+from typing import Final, NoReturn
 
-from lockflight.cli.readers import xml_stream
+from lockflight.cli.readers import kinds, xml_stream
+from lockflight.cli.readers.dotnet import NUnit, XUnit
+from lockflight.cli.readers.jmeter import JMeter
 from lockflight.cli.readers.junit import FailsafeSummary, JUnit, TestNgSummary
+from lockflight.cli.readers.kinds import Format as Format
+from lockflight.cli.readers.kinds import Kind, kind_of, root_of
+from lockflight.cli.readers.robot import Robot
 from lockflight.cli.readers.sarif import count_findings
-from lockflight.cli.readers.text import CHUNK_BYTES, OtherFormatError, ReportError, decode, quote
+from lockflight.cli.readers.suspects import is_truncated_json, suspicion
+from lockflight.cli.readers.text import OtherFormatError, ReportError, decode, quote
 from lockflight.cli.readers.totals import NO_TESTS, Totals
 from lockflight.cli.readers.trx import Trx
+from lockflight.memory import files as bounded
 
 MAX_BYTES: Final = 512 * 1024 * 1024
 """Maximum size of one report."""
 MAX_FILES: Final = 100_000
 """Maximum number of files in a folder, or of matches of a glob."""
 
-
-class Format(Enum):
-    """The two families of reports. The values are the suffixes of their files."""
-
-    TESTS = (".xml", ".trx")
-    SARIF = (".sarif", ".sarif.json")
-
-
-_Counter = JUnit | Trx | FailsafeSummary | TestNgSummary
+_Counter = JUnit | Trx | FailsafeSummary | TestNgSummary | NUnit | XUnit | Robot | JMeter
 _ROOTS: Final[dict[str, type[_Counter]]] = {
     "testsuites": JUnit,
     "testsuite": JUnit,
     "testrun": Trx,
     "failsafe-summary": FailsafeSummary,
     "testng-results": TestNgSummary,
+    "test-run": NUnit,
+    "test-results": NUnit,
+    "test-suite": NUnit,
+    "assemblies": XUnit,
+    "assembly": XUnit,
+    "robot": Robot,
+    "testresults": JMeter,
 }
-_UNSUPPORTED: Final = {"test-run": "NUnit", "test-results": "NUnit", "assemblies": "xUnit.net"}
-"""Reports that do not come with a JUnit report of the same run, so to ignore one could hide a failure."""
-_LOOKS_LIKE: Final = {
-    Format.TESTS: re.compile(
-        rf"(?:<[?!][^>]*>\s*)*+<(?:[\w.-]+:)?(?:{'|'.join([*_ROOTS, *_UNSUPPORTED])})\b", re.IGNORECASE
-    ),
-    Format.SARIF: re.compile(
-        r'\{.*?(?:"\$schema"\s*:\s*"[^"]{0,200}sarif|"runs"\s*:\s*\[\s*\{\s*"(?:tool|results|invocations|artifacts)")',
-        re.DOTALL,
-    ),
+_READ: Final = {
+    Format.TESTS: "JUnit, TRX, NUnit, xUnit.net, Cucumber JSON, Robot Framework, JMeter, k6, Gatling",
+    Format.SARIF: "SARIF 2.1.0",
 }
-"""How a report begins, whatever the name of its file."""
+_OPTIONS: Final = {Format.TESTS: "--junit", Format.SARIF: "--sarif"}
+_ONLY_REPORTS: Final = {Format.TESTS: (".trx", ".jtl", ".tap"), Format.SARIF: Format.SARIF.value}
+"""Suffixes that no other file has."""
+_TABLES: Final = (".csv", ".tsv")
+_DATA: Final = (".xml", ".json", ".jsonl", ".ndjson", *_TABLES)
+"""Suffixes of files that may be a report of an unknown kind."""
+_LOGS: Final = (".log", "-output.txt")
+"""What a test prints is no report, even if it is TAP."""
+_COMPRESSED: Final = re.compile(r"\.(?:xml|json|trx|jtl|sarif)\.(?:gz|bz2|xz|zst|zip)$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,6 +72,7 @@ class Report:
     is_summary: bool = False
     """Whether it repeats the tests of the reports next to it."""
     findings: Counter[str] = field(default_factory=Counter)
+    kind: Kind | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,30 +82,36 @@ class Source:
     name: str
     reports: tuple[Report, ...]
     ignored: tuple[Path, ...] = ()
+    left_out: tuple[Path, ...] = ()
+    """Files that were not looked at, because the user said so."""
 
 
-def read_source(path: Path, formats: Collection[Format] = tuple(Format)) -> Source:
-    """Read a file, a folder with its subfolders, or a glob. Raises ReportError, which names the file."""
-    reports, ignored, file = [], [], path
+def read_source(path: Path, formats: Collection[Format] = tuple(Format), leave_out: Sequence[str] = ()) -> Source:
+    """Read a file, a folder with its subfolders, or a glob. Raises ReportError, which names the file.
+
+    ``leave_out`` has names, paths, or globs of files and subfolders that do not count as part of a folder or glob.
+    """
+    reports, ignored, left_out, file = [], [], [], path
     try:
         if not path.is_dir() and (os.path.lexists(path) or not _is_glob(str(path))):
             return Source(str(path), (read_file(path, formats),))
         for file in _files(path):
-            if report := _read_if_report(file, formats):
-                reports.append(report)
+            if any(_is_named(file, Path(pattern)) for pattern in leave_out):
+                left_out.append(file)
+            elif _is_report(file, formats):
+                reports.append(read_file(file, formats))
             else:
                 ignored.append(file)
-    except OSError as error:
-        msg = f"{quote(error.filename or file, 300)}: {error.strerror}"
-        raise ReportError(msg) from error
-    except ReportError as error:
-        msg = f"{quote(file, 300)}: {error}"
+    except (OSError, ReportError) as error:
+        name, cause = (error.filename or file, error.strerror) if isinstance(error, OSError) else (file, error)
+        msg = f"{quote(name, 300)}: {cause}"
+        if file != path:
+            msg += f". To leave it out, add --ignore-report {shlex.quote(quote(file, 300))}"
         raise ReportError(msg) from error
     if not reports:
-        suffixes = ", ".join(f"*{suffix}" for each in formats for suffix in each.value)
-        msg = f"{path}: no report was found there ({suffixes}); check that the run has written its reports"
+        msg = f"{path}: no report was found there ({_names(formats)}); check that the run has written its reports"
         raise ReportError(msg)
-    return Source(str(path), tuple(reports), tuple(ignored))
+    return Source(str(path), tuple(reports), tuple(ignored), tuple(left_out))
 
 
 def read_file(path: Path, formats: Collection[Format]) -> Report:
@@ -105,24 +119,19 @@ def read_file(path: Path, formats: Collection[Format]) -> Report:
     check_size(path.stat().st_size)
     digest = hashlib.sha256()
 
-    def chunks(file: BinaryIO) -> Iterator[bytes]:
-        size = 0
-        while chunk := file.read(CHUNK_BYTES):
-            check_size(size := size + len(chunk))
+    def chunks() -> Iterator[bytes]:
+        for chunk in bounded.chunks(path, MAX_BYTES):
             digest.update(chunk)
             yield chunk
 
-    with path.open("rb") as file:
-        text = decode(chunks(file))
+    try:
+        text = decode(chunks())
         head = next(text, "")
-        if not head:
-            msg = "it is empty, so it cannot serve as evidence"
-            raise ReportError(msg)
-        if Format.TESTS not in formats or (Format.SARIF in formats and not head.startswith("<")):
-            findings = count_findings(chain([head], text))
-            return Report(path, f"sha256:{digest.hexdigest()}", Format.SARIF, findings=findings)
-        totals, is_summary = count_tests(chain([head], text))
-        return Report(path, f"sha256:{digest.hexdigest()}", Format.TESTS, totals, is_summary)
+        report = _read(path, _kind_to_read(head, formats), chain([head], text), formats)
+    except bounded.TooLargeError as error:
+        msg = f"{error}: split it into several reports"
+        raise ReportError(msg) from error
+    return replace(report, digest=f"sha256:{digest.hexdigest()}")
 
 
 def check_size(size: int) -> None:
@@ -141,41 +150,97 @@ def count_tests(chunks: Iterable[str]) -> tuple[Totals, bool]:
 def _counter_for(root: str) -> _Counter:
     if root in _ROOTS:
         return _ROOTS[root]()
-    if root in _UNSUPPORTED:
-        msg = f"it is not a JUnit report, but in the format of {_UNSUPPORTED[root]}: use dotnet test --logger trx"
-        raise ReportError(msg)
-    msg = f"it is not a JUnit report: its root element is <{quote(root)}>"
+    msg = f"it is not a JUnit report or another one that is read: its root element is <{quote(root)}>"
     raise OtherFormatError(msg)
 
 
-def _read_if_report(path: Path, formats: Collection[Format]) -> Report | None:
-    """None for another kind of file. One that has the name or the beginning of a report has to be valid."""
+def _kind_to_read(head: str, formats: Collection[Format]) -> Kind:
+    """Raises ReportError, which says what the file is instead."""
+    kind, root = kind_of(head), root_of(head)
+    if not head:
+        msg = "it is empty, so it cannot serve as evidence"
+    elif kind is None and head.startswith("<") and root is None and Format.TESTS in formats:
+        return kinds.XML_TESTS  # The parser says what is wrong with it.
+    elif kind is None and head.startswith("{") and Format.SARIF in formats:
+        return kinds.SARIF  # Its members can come in any order.
+    elif kind is None or kind.family is None:
+        msg = _unknown(formats) + (f": its root element is <{quote(root)}>" if root else "")
+    elif kind.advice:
+        msg = f"it is {kind.name}, which is not read: {kind.advice}"
+    elif kind.family not in formats:
+        msg = f"it is {kind.name}: give it with {_OPTIONS[kind.family]}"
+    else:
+        return kind
+    raise ReportError(msg)
+
+
+def _read(path: Path, kind: Kind, text: Iterable[str], formats: Collection[Format]) -> Report:
+    if kind.count:
+        return Report(path, "", Format.TESTS, kind.count(text), kind is kinds.JMETER_STATISTICS, kind=kind)
+    if kind is kinds.XML_TESTS:
+        return Report(path, "", Format.TESTS, *count_tests(text), kind=kind)
+    try:
+        return Report(path, "", Format.SARIF, findings=count_findings(text), kind=kind)
+    except OtherFormatError as error:
+        if Format.TESTS not in formats:
+            raise
+        raise OtherFormatError(_unknown(formats)) from error
+
+
+def _unknown(formats: Collection[Format]) -> str:
+    return f"it is in none of the formats that are read ({_names(formats)})"
+
+
+def _names(formats: Collection[Format]) -> str:
+    return ", ".join(_READ[each] for each in formats)
+
+
+def _is_report(path: Path, formats: Collection[Format]) -> bool:
+    """Whether a file in a folder has to be read. Raises ReportError if it may be a report, and cannot be read."""
     name = path.name.lower()
     if name.startswith("._"):  # macOS keeps the attributes of a file under such a name.
-        return None
-    if not any(name.endswith(each.value) for each in formats) and not _begins_like_report(path, formats):
-        return None
-    if path.exists() and not path.is_file():
-        msg = "it is not a regular file"
-        raise ReportError(msg)
-    try:
-        return read_file(path, formats)
-    except OtherFormatError:
-        if name.endswith((".trx", *Format.SARIF.value)):
-            raise
-        return None
-
-
-def _begins_like_report(path: Path, formats: Collection[Format]) -> bool:
-    if not path.is_file():
         return False
-    with path.open("rb") as file:
-        data = file.read(CHUNK_BYTES)
+    has_the_name = any(name.endswith(_ONLY_REPORTS[each]) for each in formats)
+    is_xml = name.endswith(".xml") and Format.TESTS in formats
+    if not path.is_file():
+        if path.exists() and (has_the_name or is_xml):
+            msg = "it is not a regular file"
+            raise ReportError(msg)
+        return has_the_name or is_xml
+    if _COMPRESSED.search(name):
+        msg = "it is compressed, and may be a report: unpack it"
+        raise ReportError(msg)
+    head = _head(path)
+    kind = kind_of(head)
+    if has_the_name or (is_xml and kind is None and root_of(head) is None):
+        return True
+    if kind is not None:
+        return kind.family in formats and not (kind.advice and name.endswith(_LOGS))
+    if not head:
+        # Tools create their report when they start, and write it when they end.
+        return name.endswith(".json")
+    if name.endswith(_DATA):
+        text = decode(bounded.chunks(path, MAX_BYTES))
+        if reason := suspicion(next(text, ""), text, formats, is_table=name.endswith(_TABLES)):
+            msg = f"it may be a report ({reason}), but {_unknown(formats)}"
+            raise ReportError(msg)
+    if name.endswith(".json") and is_truncated_json(decode(bounded.chunks(path, MAX_BYTES))):
+        msg = "it is truncated JSON, and may be the report of a run that was aborted"
+        raise ReportError(msg)
+    return False
+
+
+def _head(path: Path) -> str:
+    data = bounded.beginning(path)
     try:
-        head = next(decode(iter([data])), "")
+        return next(decode(iter([data])), "")
     except ReportError:
-        head = data.decode("latin-1")
-    return any(_LOOKS_LIKE[each].match(head) for each in formats)
+        return data.decode("latin-1")
+
+
+def _is_named(file: Path, pattern: Path) -> bool:
+    """Whether the file, or a folder around it, has this path, or one whose end matches it."""
+    return bool(pattern.parts) and any(each == pattern or each.match(str(pattern)) for each in (file, *file.parents))
 
 
 def _files(path: Path) -> list[Path]:

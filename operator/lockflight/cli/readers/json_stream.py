@@ -23,6 +23,7 @@ Shape: TypeAlias = "Mapping[str, Shape] | None"
 _LOOKAHEAD: Final = 64 * 1024
 _SPACE: Final = re.compile(r"[ \t\r\n]+")
 _CHARACTERS: Final = re.compile(r'(?:[^"\\]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})++')
+_UNFINISHED: Final = re.compile(r"[\w.+\\-]{0,32}\s*")
 _CONFLICT: Final = object()
 """Stands for the value of a key that an object has twice. That only matters if the key is read."""
 _TOO_LARGE: Final = object()
@@ -59,21 +60,26 @@ class JsonStream:
                 return self._buffer[self._position : self._position + 1]
             self._position = space.end()
 
-    def members(self, wanted: Collection[str]) -> Iterator[str]:
-        """The wanted keys of the object that comes next. The caller reads the value of each; others are skipped."""
+    def members(self, wanted: Collection[str] | None) -> Iterator[str]:
+        """The wanted keys of the object that comes next. The caller reads the value of each; others are skipped.
+
+        None stands for all keys, even repeated ones.
+        """
         seen = set()
         for _ in self._elements("{", "}"):
             if self.peek() != '"':
                 self._fail("expected a key")
             key = self.read()
             self._expect(":")
-            if key not in wanted:
+            if wanted is None:
+                yield key
+            elif key not in wanted:
                 self.read()
-                continue
-            if key in seen:
+            elif key in seen:
                 _refuse_duplicate(key)
-            seen.add(key)
-            yield key
+            else:
+                seen.add(key)
+                yield key
 
     def items(self) -> Iterator[int]:
         """The indexes of the array that comes next. The caller reads each item."""
@@ -93,6 +99,10 @@ class JsonStream:
                 self.read()
             return []
         return self._long_string()
+
+    def is_truncated(self) -> bool:
+        """After an error: whether the document ends there, or in the word, number, or escape that begins there."""
+        return _UNFINISHED.fullmatch(self._buffer, self._position) is not None
 
     def finish(self) -> None:
         """Check that nothing follows."""
@@ -120,6 +130,9 @@ class JsonStream:
         return beginning
 
     def _elements(self, opening: str, closing: str) -> Iterator[int]:
+        if (found := self.peek()) and found != opening and found in '{["-0123456789tfn':
+            msg = f"it has another value where its format has {'an object' if opening == '{' else 'an array'}"
+            raise ReportError(msg)
         self._expect(opening)
         self._depth += 1
         if self._depth > MAX_DEPTH:

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from lockflight.cli.readers.counting import unknown_element
 from lockflight.cli.readers.text import ReportError, quote
 from lockflight.cli.readers.totals import NO_TESTS, Totals, stated
 from lockflight.cli.readers.xml_stream import Handler
@@ -27,6 +28,11 @@ _FAILED: Final = frozenset(
     | {"aborted", "interrupted", "canceled", "cancelled", "killed", "incomplete", "timeout", "timedout", "false"}
 )
 """Values of the attributes status and result, in lower case and without separators. Gatling writes true and false."""
+_STATUS_NAMES: Final = ("status", "result", "outcome")
+
+_REMARKS: Final = frozenset({"properties", "system-out", "system-err"})
+"""Elements whose content says nothing about results."""
+_LIKE_A_TEST: Final = re.compile(r"test|case|suite|scenario|result|spec$|check|assert")
 
 _CTEST_FAILURES: Final = (
     "Unable to find executable",
@@ -56,8 +62,15 @@ class _Scope:
 
     @property
     def statuses(self) -> set[str]:
-        values = (self.attributes.get(name, "") for name in ("status", "result", "outcome"))
-        return {value.strip().lower().replace("_", "").replace("-", "").replace(" ", "") for value in values}
+        return _statuses(self.attributes)
+
+
+def _statuses(attributes: Mapping[str, str]) -> set[str]:
+    return {_word(attributes.get(name, "")) for name in _STATUS_NAMES}
+
+
+def _word(text: str) -> str:
+    return text.strip().lower().replace("_", "").replace("-", "").replace(" ", "")
 
 
 class JUnit(Handler):
@@ -70,6 +83,8 @@ class JUnit(Handler):
         self._is_surefire = False
         self._commented_failures = 0
         self._doubt: str | None = None
+        self._open_remarks = 0
+        self._unknown: str | None = None
 
     def start(self, tag: str, attributes: Mapping[str, str]) -> None:
         """Open a suite or a test case, or note what the element says about the open one."""
@@ -91,9 +106,23 @@ class JUnit(Handler):
             scope.is_skipped = True
             if "notrun" in scope.statuses and attributes.get("message", "").startswith(_CTEST_FAILURES):
                 scope.failures += 1
+        elif tag not in _REMARKS and not self._open_remarks:
+            self._note_unknown(tag, attributes, scope)
+        self._open_remarks += tag in _REMARKS or tag in _FLAKES
+
+    def _note_unknown(self, tag: str, attributes: Mapping[str, str], scope: _Scope) -> None:
+        """Tools add elements of their own, such as attachments. Those that may be tests or failures raise a doubt."""
+        self._unknown = unknown_element(tag, scope.tag)
+        statuses = _statuses(attributes)
+        may_be_a_test = scope.tag != "testcase" and (_LIKE_A_TEST.search(tag) or statuses != {""})
+        if may_be_a_test or _word(tag) in _FAILED or statuses & _FAILED:
+            self._doubt = self._unknown
 
     def end(self, tag: str, text: str) -> None:
         """Add a suite or a test case to the suite around it."""
+        self._open_remarks -= tag in _REMARKS or tag in _FLAKES
+        if tag in _STATUS_NAMES and not self._open_remarks and _word(text) in _FAILED:
+            self._doubt = unknown_element(tag, self._scopes[-1].tag)
         if tag != self._scopes[-1].tag:
             return
         scope = self._scopes.pop()
@@ -111,6 +140,8 @@ class JUnit(Handler):
         totals = self._scopes[0].inner.at_least(failed=self._commented_failures)
         if self._doubt and not totals.failed:
             raise ReportError(self._doubt)
+        if self._unknown and not totals.tests:
+            raise ReportError(self._unknown)
         return totals
 
     def _stated(self, scope: _Scope, *names: str) -> int | None:

@@ -7,7 +7,9 @@ from contextlib import suppress
 from itertools import chain
 from typing import Final
 
-CHUNK_BYTES: Final = 256 * 1024
+from lockflight.memory import files
+
+CHUNK_BYTES: Final = files.CHUNK_BYTES
 
 
 class ReportError(Exception):
@@ -24,7 +26,7 @@ _SIGNATURES: Final = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
-    *((first.encode(name), name) for name in ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be") for first in "<{"),
+    *((first.encode(name), name) for name in ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be") for first in "<{["),
 )
 """First bytes that settle the encoding. They beat a declaration, which PowerShell keeps when it converts a file."""
 _EBCDIC: Final = "<?xml".encode("cp037")

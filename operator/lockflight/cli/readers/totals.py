@@ -51,3 +51,12 @@ def stated(attributes: Mapping[str, str], *names: str) -> int | None:
             raise ReportError(msg)
         total = (total or 0) + int(count[1])
     return total
+
+
+def count_of(value: object, name: str) -> int:
+    """A total in JSON. Raises ReportError if it is missing or not a count."""
+    count = stated({name: "" if value is None else str(value)}, name)
+    if count is None:
+        msg = f"it lacks the total {name}"
+        raise ReportError(msg)
+    return count

@@ -29,6 +29,8 @@ _TRUNCATED: Final = {
 class Handler:
     """Receives the elements. Names of elements and attributes are in lower case, without a namespace."""
 
+    max_depth: int = MAX_DEPTH
+
     def start(self, tag: str, attributes: Mapping[str, str]) -> None:
         """An element begins."""
 
@@ -50,8 +52,8 @@ def parse(chunks: Iterable[str], handler_for: Callable[[str], _H]) -> _H:
     def start(name: str, attributes: dict[str, str]) -> None:
         nonlocal depth, text
         depth, text = depth + 1, ""
-        if depth > MAX_DEPTH:
-            msg = f"elements are nested more than {MAX_DEPTH} deep"
+        if handlers and depth > handlers[0].max_depth:
+            msg = f"elements are nested more than {handlers[0].max_depth} deep"
             raise ReportError(msg)
         if not handlers:
             handlers.append(handler_for(_local(name)))

@@ -138,7 +138,6 @@ def test_tests_that_did_not_run_do_not_pass(report):
         (suite(OK, 'failures="some"'), 'failures="some" is not a count'),
         (suite(OK, 'failures="-1" errors="1"'), "is not a count"),
         (trx(outcome("Passed"), summary=""), "did not finish"),
-        ('<test-run result="Failed"/>', "NUnit"),
         *((f'<?xml version="1.0" encoding="{name}"?>{suite()}', f"encoding {name}") for name in ("EBC-9", "zlib")),
     ],
 )

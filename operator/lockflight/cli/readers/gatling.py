@@ -1,0 +1,39 @@
+"""Counts the assertions of Gatling, and the requests in its statistics. Its assertions.xml is JUnit."""
+
+from collections.abc import Iterable
+
+from lockflight.cli.readers.counting import FAILED, PASSED, SKIPPED, Tally, unknown_status
+from lockflight.cli.readers.json_stream import JsonStream
+from lockflight.cli.readers.sarif_levels import member
+from lockflight.cli.readers.text import ReportError
+from lockflight.cli.readers.totals import Totals, count_of
+
+
+def count_assertions(chunks: Iterable[str]) -> Totals:
+    """The totals of assertions.json. Raises ReportError."""
+    stream, tally = JsonStream(chunks), Tally()
+    for _ in stream.members(("assertions",)):
+        for _ in stream.items():
+            result = member(stream.read({"result": None}), "result")
+            if isinstance(result, bool):
+                tally.found += PASSED if result else FAILED
+            else:
+                tally.found += SKIPPED
+                tally.doubt = unknown_status(result)
+    stream.finish()
+    if not tally.found.tests:
+        tally.doubt = "this load test has no assertions, so there is nothing to judge it by: add some to its setUp"
+    return tally.totals()
+
+
+def count_requests(chunks: Iterable[str]) -> Totals:
+    """The totals of stats.json or global_stats.json. Raises ReportError."""
+    stream, shape = JsonStream(chunks), {"numberOfRequests": {"total": None, "ko": None}}
+    document = stream.read({"stats": shape, **shape})
+    stream.finish()
+    numbers = member(document, "stats", "numberOfRequests") or member(document, "numberOfRequests")
+    total, failed = (count_of(member(numbers, name), name) for name in ("total", "ko"))
+    if not total:
+        msg = "this load test made no request, so it cannot serve as evidence"
+        raise ReportError(msg)
+    return Totals(total, 0, 0).at_least(failed=failed)

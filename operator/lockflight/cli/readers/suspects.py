@@ -1,0 +1,78 @@
+"""Tells whether a file of an unknown kind may be a report: any report has to use some words to state its results."""
+
+import re
+from collections.abc import Collection, Iterable
+from typing import Final
+
+from lockflight.cli.readers.json_stream import JsonStream
+from lockflight.cli.readers.kinds import Format, root_of
+from lockflight.cli.readers.text import ReportError, quote
+
+_OVERLAP: Final = 256
+_ROOTS: Final = {
+    Format.TESTS: re.compile(r"test(?!.?data)|result|suite"),
+    Format.SARIF: re.compile(r"scan|lint|result|issue|finding|violation|problem"),
+}
+_NAMES: Final = {
+    Format.TESTS: r"(?:num|total|tests?)?[_-]?(?:passe[ds]|fail(?:s|ed|ures?)?)[_-]?(?:count|tests?|cases?|steps?)?"
+    r"|test[_-]?(?:case|suite|result|run)s?|root_group",
+    Format.SARIF: r"\w{0,20}(?:vulnerabilit(?:y|ies)|findings?|issues?|violations?|severity)|advisories|alerts|cve|cwe"
+    r"|cvss\w{0,9}|vulnerable\w{0,20}"
+    r"|results|warnings|diagnostics|leaks|defects?|risk|(?:rule|check)[_-]?(?:id|names?)?|line[_-]?(?:number|no)|column",
+}
+_STATEMENTS: Final = {
+    Format.TESTS: (
+        r"""(?:status|result|outcome|state|verdict|conclusion)"?\s{0,9}[:=>]\s{0,9}["']?"""
+        r"(?:pass(?:ed)?|fail(?:ed|ure)?|error(?:ed)?|broken|crashed|aborted|timed?[ _-]?out|ko|nok|not[ _]ok)\b",
+        r"""(?:success(?:ful)?|succeeded|\bok|\bpass)"?\s{0,9}[:=>]\s{0,9}["']?false\b""",
+        r"""error(?:s|[_-]?count)"?\s{0,9}[:=>]\s{0,9}["']?[1-9]""",
+        r"<error[\s>]",
+    ),
+    Format.SARIF: (),
+}
+_CELLS: Final = {
+    Format.TESTS: r"pass(?:ed)?|fail(?:ed|ures?)?(?: count)?|success|error %",
+    Format.SARIF: r"severity|risk|cve|cwe|vulnerability(?: ?id)?|rule(?: ?id)?",
+}
+_IN_DOCUMENTS: Final = {
+    family: re.compile(
+        "|".join((rf'"(?:{names})"\s*:', rf"<(?:\w+:)?(?:{names})[\s/>]", rf"\s(?:{names})=", *_STATEMENTS[family]))
+    )
+    for family, names in _NAMES.items()
+}
+_IN_TABLES: Final = {
+    family: re.compile(rf'(?:^|[,;\t])"?(?:{cells})"?(?=[,;\t\r\n]|$)', re.MULTILINE)
+    for family, cells in _CELLS.items()
+}
+
+
+def suspicion(head: str, rest: Iterable[str], families: Collection[Format], *, is_table: bool) -> str | None:
+    """Why this XML, JSON, or CSV may be a report of one of these families; None if nothing suggests that."""
+    root = root_of(head)
+    syntax = "CSV" if is_table else "JSON"
+    if root:
+        syntax = f"XML with the root element <{quote(root)}>"
+        if any(_ROOTS[family].search(root.lower()) for family in families):
+            return syntax
+    patterns = [(_IN_TABLES if is_table else _IN_DOCUMENTS)[family] for family in families]
+    text, chunks = head, iter(rest)
+    while True:
+        lowered = text.lower()
+        if found := next(filter(None, (pattern.search(lowered) for pattern in patterns)), None):
+            words = " ".join(re.findall(r"[\w%-]+", found[0]))
+            return f'{syntax} that says "{quote(words)}"'
+        if (chunk := next(chunks, None)) is None:
+            return None
+        text = text[-_OVERLAP:] + chunk
+
+
+def is_truncated_json(chunks: Iterable[str]) -> bool:
+    """Whether it ends in the middle of a value, perhaps before the words that would give it away."""
+    stream = JsonStream(chunks)
+    try:
+        while stream.peek() in ("{", "["):
+            stream.read()
+    except ReportError:
+        # Other faults, such as comments in a configuration, do not make it a report.
+        return stream.is_truncated()
+    return False
