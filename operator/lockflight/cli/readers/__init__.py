@@ -57,11 +57,7 @@ def judge(sources: Sequence[Source], fail_on: str = "error") -> Verdict:
 
 def _with_load_tests_judged(reports: Sequence[Report]) -> Iterator[Report]:
     """Gatling's assertions say how many requests may fail. Without them, its statistics can only show a failure."""
-    asserted = {
-        report.path.parent
-        for report in reports
-        if report.totals.tests and (report.kind is GATLING_ASSERTIONS or report.path.name == "assertions.xml")
-    }
+    asserted = {report.path.parent for report in reports if report.kind is GATLING_ASSERTIONS}
     for report in reports:
         if report.kind is not GATLING_STATISTICS:
             yield report

@@ -12,7 +12,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Final, NoReturn
 
-from lockflight.cli.readers import kinds, xml_stream
+from lockflight.cli.readers import gatling, kinds, xml_stream
 from lockflight.cli.readers.dotnet import NUnit, XUnit
 from lockflight.cli.readers.jmeter import JMeter
 from lockflight.cli.readers.junit import FailsafeSummary, JUnit, TestNgSummary
@@ -178,7 +178,12 @@ def _read(path: Path, kind: Kind, text: Iterable[str], formats: Collection[Forma
     if kind.count:
         return Report(path, "", Format.TESTS, kind.count(text), kind is kinds.JMETER_STATISTICS, kind=kind)
     if kind is kinds.XML_TESTS:
-        return Report(path, "", Format.TESTS, *count_tests(text), kind=kind)
+        totals, is_summary = count_tests(text)
+        if path.name == "assertions.xml":  # It is JUnit, so only the name shows that it is Gatling's.
+            kind = kinds.GATLING_ASSERTIONS
+            if not totals.tests:
+                raise ReportError(gatling.NO_ASSERTIONS)
+        return Report(path, "", Format.TESTS, totals, is_summary, kind=kind)
     try:
         return Report(path, "", Format.SARIF, findings=count_findings(text), kind=kind)
     except OtherFormatError as error:
@@ -218,7 +223,7 @@ def _is_report(path: Path, formats: Collection[Format]) -> bool:
         return kind.family in formats and not (kind.advice and name.endswith(_LOGS))
     if not head:
         # Tools create their report when they start, and write it when they end.
-        return name.endswith(".json")
+        return name.endswith(".json") or (name.endswith(".csv") and Format.TESTS in formats)
     if name.endswith(_DATA):
         text = decode(bounded.chunks(path, MAX_BYTES))
         if reason := suspicion(next(text, ""), text, formats, is_table=name.endswith(_TABLES)):

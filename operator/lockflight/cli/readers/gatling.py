@@ -1,12 +1,15 @@
 """Counts the assertions of Gatling, and the requests in its statistics. Its assertions.xml is JUnit."""
 
 from collections.abc import Iterable
+from typing import Final
 
 from lockflight.cli.readers.counting import FAILED, PASSED, SKIPPED, Tally, unknown_status
 from lockflight.cli.readers.json_stream import JsonStream
 from lockflight.cli.readers.sarif_levels import member
 from lockflight.cli.readers.text import ReportError
 from lockflight.cli.readers.totals import Totals, count_of
+
+NO_ASSERTIONS: Final = "this load test has no assertions, so there is nothing to judge it by: add some to its setUp"
 
 
 def count_assertions(chunks: Iterable[str]) -> Totals:
@@ -22,7 +25,7 @@ def count_assertions(chunks: Iterable[str]) -> Totals:
                 tally.doubt = unknown_status(result)
     stream.finish()
     if not tally.found.tests:
-        tally.doubt = "this load test has no assertions, so there is nothing to judge it by: add some to its setUp"
+        tally.doubt = NO_ASSERTIONS
     return tally.totals()
 
 

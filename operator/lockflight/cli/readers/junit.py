@@ -106,7 +106,7 @@ class JUnit(Handler):
             scope.is_skipped = True
             if "notrun" in scope.statuses and attributes.get("message", "").startswith(_CTEST_FAILURES):
                 scope.failures += 1
-        elif tag not in _REMARKS and not self._open_remarks:
+        elif tag not in (*_REMARKS, "testcases") and not self._open_remarks:
             self._note_unknown(tag, attributes, scope)
         self._open_remarks += tag in _REMARKS or tag in _FLAKES
 

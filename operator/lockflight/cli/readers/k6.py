@@ -21,8 +21,10 @@ def count_thresholds(chunks: Iterable[str]) -> Totals:
                 iterations = count_of(values.get("count"), "iterations")
             elif name == "checks":
                 failed_checks = count_of(values.get("fails"), "fails")
-            checks_may_fail |= name.partition("{")[0] == "checks" and thresholds.tests > 0
-            tally.found += thresholds if _has_data(values) else thresholds.at_least(skipped=thresholds.tests)
+            if not _has_data(values):
+                thresholds = thresholds.at_least(skipped=thresholds.tests)
+            checks_may_fail |= name.partition("{")[0] == "checks" and thresholds.passed
+            tally.found += thresholds
     stream.finish()
     if not tally.found.tests:
         tally.doubt = "this load test has no thresholds, so there is nothing to judge it by: set options.thresholds"

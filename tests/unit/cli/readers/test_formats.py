@@ -120,6 +120,7 @@ PASSED = {
     "k6's handleSummary": (k6({"ok": True}), 1, 0),
     "k6 with checks that may fail": (k6(False, checks=CHECKS | {"thresholds": {"rate>0.8": False}}), 2, 0),
     "Gatling": (assertions(True, True), 2, 0),
+    "JUnit with a wrapper": (suite(f"<testcases>{OK}</testcases>"), 1, 0),
     "JUnit with an attachment": (suite(case(body="<attachments><file/></attachments>") + "<host/>"), 1, 0),
 }
 FAILED = {
@@ -261,6 +262,7 @@ def test_the_assertions_of_gatling_say_how_many_requests_may_fail(name, text):
 
 
 SUSPECTS = {
+    "assertions.xml": suite("", 'tests="0"'),
     "root.xml": "<TestSummary/>",
     "attribute.xml": '<run><step outcome="FAILED"/></run>',
     "late.json": json.dumps({"picture": "a" * 300_000, "steps": [{"state": "failed"}]}),
@@ -270,6 +272,7 @@ SUSPECTS = {
     "scan.json": '{"items": [{"severity": "high"}]}',
     "junit.xml.gz": "\x1f",
     "empty.jtl": "",
+    "empty.csv": "",
 }
 COMPANIONS = {
     "a.txt": "Tests run: 1, Failures: 0",
