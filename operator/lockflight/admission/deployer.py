@@ -1,4 +1,7 @@
-"""Limits for the virtual users of a target namespace, and who can impersonate them."""
+"""Limits for the virtual users of a target namespace, and who can impersonate them.
+
+What a chart can violate is also refused while planning: see policy/plans/add_ons.py.
+"""
 
 from collections.abc import Iterator
 from typing import Any
@@ -6,7 +9,7 @@ from typing import Any
 from lockflight.admission.accounts import IS_TOOL, TOOL_ACCOUNT, USER
 from lockflight.admission.manifest import ANY, OPERATOR, Check, Match, has_permission, literal, validating
 from lockflight.admission.writers import ROOT_TOKEN
-from lockflight.api.add_ons import WORKLOADS
+from lockflight.api.add_ons import AUTOSCALER_ACCOUNT, IMPERSONATION_ROLES, SECRET_TYPES, WORKLOADS
 from lockflight.api.common import CANARY, GROUP, PROBE, STACK_LABEL
 from lockflight.api.environment_rules import LADDER_ROLES
 
@@ -43,9 +46,6 @@ _USER = {
     "withdraws": "variables.away && request.operation == 'DELETE' && variables.own",
 }
 
-_SECRET_TYPES = ("bootstrap.kubernetes.io/token", "kubernetes.io/service-account-token", "helm.sh/release.v1")
-"""Secrets with which Kubernetes or Helm does something: they let nodes join, get a token, or record a release."""
-
 _FURTHER_NAMESPACES = (
     Check(
         f"!variables.further || variables.withdraws || variables.place != '{ROOT_TOKEN}' && "
@@ -57,7 +57,7 @@ _FURTHER_NAMESPACES = (
     Check(
         f"!variables.further || !(variables.resource in {list(WORKLOADS)}) && "
         "!variables.bound.metadata.?name.orValue('').startsWith('lockflight') && "
-        f"!(variables.resource == 'secrets' && variables.bound.?type.orValue('') in {list(_SECRET_TYPES)})",
+        f"!(variables.resource == 'secrets' && variables.bound.?type.orValue('') in {list(SECRET_TYPES)})",
         "'a further namespace cannot get workloads, tokens, Helm records, or objects whose names begin with "
         "lockflight: move this ' + variables.kind + ' from ' + variables.place + ' to ' + variables.home",
         "Forbidden",
@@ -140,8 +140,7 @@ _LOCKFLIGHT_API = f"^[^.]+[.]{GROUP.replace('.', '[.]')}$"
 """Names of CustomResourceDefinitions and APIServices."""
 
 
-_IS_AUTOSCALER = "s.?namespace.orValue('') == 'kube-system' && s.name == 'horizontal-pod-autoscaler'"
-"""Charts that serve metrics, such as KEDA's, let Kubernetes' autoscaler read them. No release can act as it."""
+_IS_AUTOSCALER = "s.?namespace.orValue('') == '{}' && s.name == '{}'".format(*AUTOSCALER_ACCOUNT)
 
 
 def _cluster_resources() -> list[dict[str, Any]]:
@@ -224,8 +223,7 @@ def _impersonation() -> list[dict[str, Any]]:
                 "Forbidden",
             ),
             Check(
-                "!variables.binding || !object.roleRef.name.matches('^lockflight-stack-.*-impersonate$') || "
-                "variables.operators",
+                f"!variables.binding || !object.roleRef.name.matches('{IMPERSONATION_ROLES}') || variables.operators",
                 "'role ' + object.roleRef.name + ' allows impersonation of the deployers of a stack: it can only be "
                 "bound to the operator'",
                 "Forbidden",

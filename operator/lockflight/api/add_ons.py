@@ -24,6 +24,15 @@ WORKLOADS: Final = (
 )
 """Resources that no further namespace can allow, because a pod can use every account and Secret of its namespace."""
 
+SECRET_TYPES: Final = ("bootstrap.kubernetes.io/token", "kubernetes.io/service-account-token", "helm.sh/release.v1")
+"""Secrets that no further namespace can have, because they let nodes join, get a token, or record a release."""
+
+AUTOSCALER_ACCOUNT: Final = ("kube-system", "horizontal-pod-autoscaler")
+"""Charts that serve metrics, such as KEDA's, let Kubernetes' autoscaler read them. No release can act as it."""
+
+IMPERSONATION_ROLES: Final = "^lockflight-stack-.*-impersonate$"
+"""The names of the roles with which the operator acts as the deployers of a stack."""
+
 
 class FurtherNamespace(Schema):
     """A namespace besides the target namespace in which charts may have objects."""

@@ -298,6 +298,11 @@ ENVIRONMENT_UNKNOWN = "EnvironmentUnknown"
 NO_OBSTACLES = "NoObstacles"
 OBSTACLES_FOUND = "ObstaclesFound"
 CHART_UNUSABLE = "ChartUnusable"
+LOWER_VERSION = "LowerVersion"
+
+# Further reasons why a release does not get to an environment by itself
+NOT_AUTOMATIC = "NotAutomatic"
+PROMOTION_ENDED = "PromotionEnded"
 
 # Reasons of the condition AccessMatchesSpec
 MATCHES_SPEC = "MatchesSpec"
@@ -366,6 +371,7 @@ ACCESS_REFUSED_TO_APPROVER = "AccessRefusedToApprover"
 CLUSTER_SCOPED = "ClusterScoped"
 NAMESPACE_NOT_ALLOWED = "NamespaceNotAllowed"
 WILDCARD_ROLE = "WildcardRole"
+GRANT_NOT_ALLOWED = "GrantNotAllowed"
 HELM_STORAGE_SECRET = "HelmStorageSecret"  # noqa: S105
 DEPENDS_ON_SECRET = "DependsOnSecret"  # noqa: S105
 SECRETS_NOT_READ = "SecretsNotRead"

@@ -14,6 +14,7 @@ from lockflight.policy.plans.add_ons import (
     entries,
     in_further_namespaces,
     never_allowed,
+    rbac_refusal,
     texts,
     wildcard_role,
     wildcard_roles,
@@ -166,14 +167,10 @@ def _impossible(objects: Sequence[Manifest], shared: Mapping[int, str], namespac
         title = f"{obj.get('kind')} {name_of(obj)}"
         if id(obj) in shared and belongs_to_lockflight(obj):
             yield f"the name of {title} is reserved for Lockflight: {_CHANGE_VALUES}"
-        if group_of(obj) != RBAC or obj.get("kind") not in BINDINGS:
-            continue
-        if "/lockflight" in bound_role(obj):
+        if group_of(obj) == RBAC and "/lockflight" in bound_role(obj):
             yield f"{title} binds a role of Lockflight, which no chart may: {_CHANGE_VALUES}"
-        others = [subject for subject in entries(obj, "subjects") if not is_own_account(subject, obj, namespace)]
-        if namespace and others:
-            names = ", ".join(f"{subject.get('kind')} {subject.get('name')}" for subject in others)
-            yield f"{title} names {names}, but only service accounts of {namespace} can be bound: {_CHANGE_VALUES}"
+        if refusal := rbac_refusal(obj, namespace):
+            yield f"{refusal}: {_CHANGE_VALUES}"
 
 
 def _to_bind(binding: Manifest, role: Manifest | None) -> list[Want]:

@@ -156,6 +156,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.RELEASE_NOT_DEPLOYED: "Another release runs here",
         reasons.CLUSTER_SCOPED: "Has cluster-wide objects",
         reasons.NAMESPACE_NOT_ALLOWED: "Uses another namespace",
+        reasons.GRANT_NOT_ALLOWED: "Grants rights to others",
         reasons.WILDCARD_ROLE: "Has a wildcard role",
         reasons.HELM_STORAGE_SECRET: "Has a forbidden Secret",
         reasons.NOT_CANONICAL: "Invalid values or manifests",

@@ -76,6 +76,7 @@ _BY_REASON = {
     reasons.DELETES_DATA: f"keep the data, or allow its deletion; {_ANOTHER_VERSION} --delete-data KIND/NAME",
     reasons.CANARY_UNSUPPORTED: f"change the chart as the message says; {_ANOTHER_VERSION}",
     reasons.NAMESPACE_NOT_ALLOWED: _ALLOW,
+    reasons.GRANT_NOT_ALLOWED: f"change the chart's values and {_ANOTHER_VERSION} --values FILE",
     reasons.WILDCARD_ROLE: _ALLOW,
     reasons.RELEASE_MISSING: "abort this promotion: lockflight -n {stack} abort {name}",
     reasons.ENVIRONMENT_MISSING: "abort this promotion: lockflight -n {stack} abort {name}",
@@ -369,7 +370,9 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
     )
     yield from map(describe_replacement, replaced_results(promotion))
     open_ = authorized_step(status.steps) is not None or phase in (Phase.DEPLOYING, Phase.AWAITING_VERIFICATION)
-    if open_ and status.waits_for:
+    # Otherwise it still names the deployer while the release is verified.
+    is_about_check = phase is Phase.VERIFYING and (status.waits_for or "").startswith("verification ")
+    if (open_ or is_about_check) and status.waits_for:
         yield f"waits for: {status.waits_for}"
 
 

@@ -1,14 +1,19 @@
-"""The objects with which a cluster add-on reaches beyond its namespace: those in further namespaces, and roles with
-wildcards."""
+"""The objects with which a cluster add-on reaches beyond its namespace: those in further namespaces, roles with
+wildcards, and bindings for others.
 
+The policies of admission/deployer.py would refuse them only in the middle of a deployment.
+"""
+
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from lockflight.api import reasons
-from lockflight.api.add_ons import WORKLOADS
+from lockflight.api.add_ons import AUTOSCALER_ACCOUNT, IMPERSONATION_ROLES, SECRET_TYPES, WORKLOADS
 from lockflight.api.address import namespace_in
-from lockflight.policy.live.facts import has_pods
+from lockflight.api.deployer import tool_account
+from lockflight.policy.live.facts import has_pods, is_test_hook
 from lockflight.policy.plans.cluster_scoped import ClusterScope, cluster_scoped, group_of, resource_name, resources_of
 from lockflight.policy.terms.placement import further_namespace, qualified_name
 from lockflight.policy.terms.plan import PlanProblem
@@ -19,6 +24,10 @@ RBAC: Final = "rbac.authorization.k8s.io"
 ADMINISTRATOR: Final = "ClusterRole/cluster-admin"
 _UNLIMITED_VERBS: Final = frozenset({"*", "bind", "escalate", "impersonate"})
 """Verbs that a deployer never holds, so that it cannot pass them on."""
+_OWN_USERS: Final = re.compile(
+    f"lockflight:.*|{re.escape(tool_account(''))}.*|system:serviceaccount:lockflight-system:lockflight"
+)
+"""The virtual users, the accounts of Argo CD and Flux, and the operator under its default name."""
 
 
 def wildcard_role(obj: Manifest) -> str | None:
@@ -93,7 +102,59 @@ def never_allowed(resource: str, obj: Manifest) -> str | None:
         return "pods can only run in the target namespace"
     if qualified_name(obj, "").startswith("lockflight"):
         return "names that begin with lockflight are reserved"
+    if resource == "secrets" and obj.get("type") in SECRET_TYPES:
+        return f"a Secret of type {obj['type']} can only be in the target namespace"
     return None
+
+
+def rbac_refusal(obj: Manifest, target: str) -> str | None:
+    """Why no environment lets a chart for the namespace ``target`` have this role or binding; None if one can."""
+    if group_of(obj) != RBAC:
+        return None
+    title = f"{obj.get('kind')} {qualified_name(obj, target)}"
+    if obj.get("kind") not in ("RoleBinding", "ClusterRoleBinding"):
+        users = [name for rule in entries(obj, "rules") for name in _impersonated(rule) if _OWN_USERS.fullmatch(name)]
+        return f"{title} allows impersonation of {', '.join(users)}, which no chart may" if users else None
+    subjects = entries(obj, "subjects")
+    if subjects and re.search(IMPERSONATION_ROLES, bound_role(obj).partition("/")[2]):
+        return f"{title} binds a role of Lockflight, which no chart may"
+    others = ", ".join(_subject_name(each) for each in subjects if target and not _may_be_bound(each, obj, target))
+    if others:
+        return f"{title} names {others}, but only service accounts of {namespace_in(target)} can be bound"
+    return None
+
+
+def _impersonated(rule: Manifest) -> list[str]:
+    impersonates = any(verb == "*" or verb.startswith("impersonate") for verb in texts(rule, "verbs"))
+    return texts(rule, "resourceNames") if impersonates else []
+
+
+def _may_be_bound(subject: Manifest, binding: Manifest, target: str) -> bool:
+    home = namespace_in(target)
+    if subject.get("kind") != "ServiceAccount":
+        return False
+    if binding["kind"] == "ClusterRoleBinding":
+        return subject.get("namespace") == home or (subject.get("namespace"), subject.get("name")) == AUTOSCALER_ACCOUNT
+    return (subject.get("namespace") or further_namespace(binding, target) or home) == home
+
+
+def _subject_name(subject: Manifest) -> str:
+    name = f"{subject.get('kind')} {subject.get('name')}"
+    if subject.get("kind") != "ServiceAccount":
+        return name
+    return f"{name} of {subject['namespace']}" if subject.get("namespace") else f"{name} without a namespace"
+
+
+def rbac_problem(objects: Sequence[Manifest], target: str, component: str) -> PlanProblem | None:
+    """All roles and bindings that no environment can allow; None if there are none. Tests may never be applied."""
+    causes = [cause for obj in objects if not is_test_hook(obj) and (cause := rbac_refusal(obj, target))]
+    if not causes:
+        return None
+    message = (
+        f"component {component}: {'; '.join(dict.fromkeys(causes))}. Change that in the chart's values, and ask the "
+        "platform team for the access that others need"
+    )
+    return PlanProblem(reasons.GRANT_NOT_ALLOWED, message, final=True)
 
 
 def namespace_problem(

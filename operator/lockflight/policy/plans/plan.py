@@ -9,7 +9,13 @@ from typing import Any, Final
 from lockflight.api import reasons
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.release import Release
-from lockflight.policy.plans.add_ons import further_resources, namespace_problem, wildcard_problem, wildcard_roles
+from lockflight.policy.plans.add_ons import (
+    further_resources,
+    namespace_problem,
+    rbac_problem,
+    wildcard_problem,
+    wildcard_roles,
+)
 from lockflight.policy.plans.canaries import planned_canaries, unfollowed_canaries
 from lockflight.policy.plans.cluster_scoped import NAMESPACES, ClusterScope, belongs_to_lockflight, cluster_scoped
 from lockflight.policy.plans.images import images_of
@@ -50,6 +56,7 @@ def component_plan(
         _not_allowed_in_cluster(objects, name, cluster),
         namespace_problem(objects, namespace, name, cluster),
         wildcard_problem(objects, name, cluster),
+        rbac_problem(objects, namespace, name),
         _helm_record_problem(objects, name),
     )
     if problems := [found for found in checks if found is not None]:
