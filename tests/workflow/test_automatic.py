@@ -91,3 +91,14 @@ async def test_a_retired_environment_gets_no_automatic_promotion(fake: FakeWorld
     assert [row["release"] for row in status["targets"]] == ["payments-1.0.0"]
     ready = next(c for c in status["conditions"] if c["type"] == "Ready")
     assert (ready["reason"], ready["message"]) == ("Retired", "no release may enter; still running: payments-1.0.0")
+
+
+async def test_a_release_says_that_it_is_skipped_as_a_lower_version(fake: FakeWorld) -> None:
+    await fake.environment("integration", {"tier": "Integration"})
+    await fake.release("1.0.0")
+    await fake.settle()
+    lower = await fake.release("1.0.0-2-g4f0c2a9")
+    await fake.settle()
+    promotable = next(c for c in (await fake.status("Release", lower))["conditions"] if c["type"] == "Promotable")
+    assert (promotable["status"], promotable["reason"]) == ("False", "LowerVersion")
+    assert "is lower than 1.0.0, which was deployed to integration" in promotable["message"]

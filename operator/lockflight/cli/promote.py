@@ -15,6 +15,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, Group
 from lockflight.cli.objects import create, get, list_all, note_missing_operator, parse, wait_for
 from lockflight.cli.options import ROOT, environment_option, promotion_argument, release_argument, timeout_option
+from lockflight.operations.dead_ends import DeadEnds
 from lockflight.operations.deployed import configuration_change
 from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, has_ended
 from lockflight.operations.promotions import TRIES as TRIES
@@ -99,6 +100,7 @@ def _repeat_if_changed(app: App, deployed: Promotion, change: str | None) -> str
 
 def _wait_until(app: App, name: str, timeout: timedelta, is_reached: Callable[[Phase], bool]) -> Promotion:
     reported: list[str] = []
+    dead_ends = DeadEnds(app, ROOT)
 
     def look() -> Promotion | None:
         promotion = get(app, Promotion, name)
@@ -107,6 +109,12 @@ def _wait_until(app: App, name: str, timeout: timedelta, is_reached: Callable[[P
         if not phase.final and (not reported or reported[-1] != message):
             output.note(message)
             reported.append(message)
+        if phase is Phase.WAITING and promotion.status.gates:
+            end = dead_ends.find(promotion.spec.release_ref.name, promotion.spec.environment_ref.name, message)
+            # The promotion itself says how it ends.
+            if end is not None and end.final and end.environment != promotion.spec.environment_ref.name:
+                msg = f"promotion {name} stays open, but does not start by itself: {end.message}"
+                raise CliError(msg)
         return promotion if is_reached(phase) else None
 
     return wait_for(

@@ -34,6 +34,7 @@ from lockflight.cli.releasespec import (
     requirements,
     with_release_names,
 )
+from lockflight.operations.dead_ends import DeadEnds
 from lockflight.policy.terms.versions import without_config
 
 _LOOKED_AT_WITHIN: Final = timedelta(seconds=15)
@@ -142,7 +143,8 @@ def release() -> None:
     metavar="[ENVIRONMENT]",
     is_flag=False,
     flag_value="",
-    help="Wait until its charts are resolved or, with ENVIRONMENT, until it has passed that environment.",
+    help="Wait until its charts are resolved or, with ENVIRONMENT, until it has passed that environment. "
+    "Fails at once if it will not get there by itself.",
 )
 @timeout_option
 @command_options
@@ -371,7 +373,10 @@ def _print_warnings(release: Release) -> bool:
     """Print what later environments will reject. Returns False if this is not known yet."""
     for each in release.status.obstacles:
         output.note(f"! {', '.join(each.environments)} will reject it: {each.message}")
-    return find(release.status.conditions, reasons.PROMOTABLE) is not None
+    promotable = find(release.status.conditions, reasons.PROMOTABLE)
+    if promotable is not None and promotable.reason == reasons.LOWER_VERSION:
+        output.note(f"! {promotable.message}")
+    return promotable is not None
 
 
 def _wait(app: App, name: str, environment: str | None, timeout: timedelta) -> None:
@@ -379,6 +384,7 @@ def _wait(app: App, name: str, environment: str | None, timeout: timedelta) -> N
     last_message = [f"release {name} is not {state} yet"]
     reported: list[bool] = []
     noted: list[str] = []
+    dead_ends = DeadEnds(app, ROOT)
 
     def look() -> Release | None:
         release = get(app, Release, name)
@@ -391,7 +397,7 @@ def _wait(app: App, name: str, environment: str | None, timeout: timedelta) -> N
             return release if release.status.digest else None
         if has_passed(release, environment):
             return release
-        progress = _progress(app, release, environment)
+        progress = _progress(app, release, environment, dead_ends)
         # Right after its creation, a release has no promotion yet. Only what lasts is worth a line.
         if progress == last_message[0] and progress not in noted:
             output.note(progress)
@@ -415,12 +421,18 @@ def has_passed(release: Release, environment: str) -> bool:
     )
 
 
-def _progress(app: App, release: Release, environment: str) -> str:
+def _progress(app: App, release: Release, environment: str, dead_ends: DeadEnds) -> str:
     """The progress of the release. Raises CliError if it can no longer pass the environment."""
     own = [p for p in list_all(app, Promotion, app.namespace) if p.spec.release_ref.name == release.metadata.name]
     own.sort(key=lambda p: (p.metadata.creation_timestamp or app.now(), p.metadata.name))
     latest = {p.spec.environment_ref.name: p for p in own}
-    for promotion in latest.values():
+    name, phases = release.metadata.name, tuple((p.metadata.name, p.status.phase) for p in own)
+    end = dead_ends.find(name, environment, (release.status.digest, phases))
+    if end is not None and end.final:
+        msg = f"release {name} does not pass {environment} by itself: {end.message}"
+        raise CliError(msg)
+    # Without the environments, it is not known which promotions are on the way.
+    for promotion in () if dead_ends.is_known else latest.values():
         phase = promotion.status.phase
         if phase and phase.final and phase is not Phase.SUCCEEDED:
             raise CliError(describe_result(app, promotion))
@@ -428,4 +440,4 @@ def _progress(app: App, release: Release, environment: str) -> str:
     if waiting:
         name, status = waiting[-1].metadata.name, waiting[-1].status
         return f"{name} is {(status.phase or Phase.WAITING).value}: {status.waits_for or 'not evaluated yet'}"
-    return f"release {release.metadata.name} has not passed {environment}, and no promotion of it is open"
+    return f"release {name} has not passed {environment}, and {end.message if end else 'no promotion of it is open'}"

@@ -31,7 +31,9 @@ from lockflight.insight.views.board import Stack, archive_problems, by_name, sta
 from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
 from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
 from lockflight.insight.views.tools import describe_tools
+from lockflight.operations.dead_ends import read_way
 from lockflight.policy.plans.whole_difference import WholeDifference
+from lockflight.policy.promotion.dead_ends import DeadEnd, find_dead_end
 from lockflight.policy.terms.commands import create_release_command
 
 
@@ -216,16 +218,30 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     promotions.sort(key=lambda p: (str(p.metadata.creation_timestamp), str(p.status.finished_at)))
     open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
     shown = open_promotions or promotions[-1:]
+    ends = _dead_ends(app, release, root)
     if app.as_data:
-        output.show_data(app, {"release": release, "items": [promotion_view.dump(each) for each in shown]})
+        stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
+        items = [promotion_view.dump(each) for each in shown]
+        output.show_data(app, {"release": release, "items": items} | ({"stops": stops} if stops else {}))
         return
     for index, each in enumerate(shown):
         if index:
             click.echo()
         _explain(app, each, root, everything=everything)
+    explained = {each.spec.environment_ref.name for each in shown}
+    _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
     if not open_promotions:
         command = app.command(f"plan {release} --env ENVIRONMENT")
         output.note(f"{release} has no open promotion; to see what an environment needs: {command}")
+
+
+def _dead_ends(app: App, release: str, root: str) -> list[DeadEnd]:
+    way = read_way(app, release, root)
+    if way is None:
+        return []
+    by_tier = sorted(way.effective_environments.values(), key=lambda each: (each.spec.tier.rank, each.name))
+    in_use = (each.name for each in by_tier if not each.spec.retired)
+    return list(dict.fromkeys(end for name in in_use if (end := find_dead_end(way, name, app.now())) is not None))
 
 
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:

@@ -32,6 +32,7 @@ from lockflight.policy.changes.automatic import (
 )
 from lockflight.policy.changes.hotfix import back_merge, back_merged_condition
 from lockflight.policy.changes.standard import check_pattern
+from lockflight.policy.promotion.dead_ends import Way, find_dead_end
 from lockflight.policy.promotion.obstacles import (
     describe_obstacles,
     environments_to_plan,
@@ -79,7 +80,8 @@ async def set_promotable_condition(
     now, stack, uid = deps.clock.now(), release.metadata.namespace, release.metadata.uid
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     previous = find(release.status.conditions, reasons.PROMOTABLE)
-    state = _promotable_inputs(release, environments)
+    skipped = _skipped_as_lower(deps, release, environments, effective_environments)
+    state = hash((_promotable_inputs(release, environments), skipped))
     changed = deps.checked.promotable_changed(uid, state)
     # A ConfigMap or Secret with values may have been corrected, which ``state`` does not show.
     if previous is not None and not changed and previous.reason != reasons.CHART_UNUSABLE:
@@ -115,11 +117,12 @@ async def set_promotable_condition(
     release = _latest(deps, release) if any(e.spec.deployer for e in effective_environments.values()) else release
     found = find_obstacles(release, environments, effective_environments, plans, rights, now)
     obstacles = (*unsupported, *found, *dict.fromkeys(losses))[:_MAX_OBSTACLES]
-    text = describe_obstacles(obstacles)
+    text = describe_obstacles(obstacles) or skipped
+    reason = reasons.LOWER_VERSION if skipped and not obstacles else promotable_reason(obstacles, plans)
     promotable = condition(
         reasons.PROMOTABLE,
-        not obstacles,
-        reasons.UNSUPPORTED_BY_TOOL if unsupported else promotable_reason(obstacles, plans),
+        not text,
+        reasons.UNSUPPORTED_BY_TOOL if unsupported else reason,
         (text if len(text) <= _MAX_MESSAGE else f"{text[: _MAX_MESSAGE - 1]}…")
         or "no known obstacles in any environment",
         generation=release.metadata.generation,
@@ -127,8 +130,8 @@ async def set_promotable_condition(
     )
     status = release.status.with_fields(obstacles=obstacles, conditions=merge(release.status.conditions, [promotable]))
     written = await write_status(deps, release, status, guarded=True)
-    deps.checked.record_promotable(uid, _promotable_inputs(written, environments))
-    if obstacles and (previous is None or previous.message != promotable.message):
+    deps.checked.record_promotable(uid, hash((_promotable_inputs(written, environments), skipped)))
+    if text and (previous is None or previous.message != promotable.message):
         deps.events.emit(written, Severity.WARNING, promotable.reason, promotable.message)
     return written
 
@@ -140,6 +143,20 @@ def _promotable_inputs(release: Release, environments: Mapping[str, Environment]
     targets = (each for name in sorted(closed & environments.keys()) for each in environments[name].status.targets)
     running = [each.release for each in targets if each.application == release.spec.application]
     return hash((len(release.status.evidence), len(release.status.images), *rules, *running))
+
+
+def _skipped_as_lower(
+    deps: Deps,
+    release: Release,
+    environments: Mapping[str, Environment],
+    effective_environments: Mapping[str, EffectiveEnvironment],
+) -> str:
+    """Why an automatic environment leaves the release out. Other dead ends show in a promotion or another condition."""
+    history = application_history(deps, release)
+    way = Way(release, environments, effective_environments, history.promotions_for(release), history.highest_releases)
+    automatic = (name for name, each in sorted(effective_environments.items()) if each.spec.auto_promote)
+    ends = (find_dead_end(way, name, deps.clock.now()) for name in automatic)
+    return next((end.message for end in ends if end is not None and end.reason == reasons.LOWER_VERSION), "")
 
 
 def _latest(deps: Deps, release: Release) -> Release:

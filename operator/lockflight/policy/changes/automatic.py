@@ -57,8 +57,7 @@ def automatic_promotions(
             and hold_in_force(effective, release.spec.application) is None
             and not effective.problems
             and (retry is not None or (not of_release and not was_deployed_to(release, name, uids)))
-            and not higher_version_promoted(release, into_environment, releases)
-            and not higher_version_was_deployed(release, name, uids, releases)
+            and higher_version(release, name, uids, into_environment, releases) is None
             and upstream_passed(release, effective, environments, uids)
         ):
             yield retry or AutomaticPromotion(promotion_name(release.metadata.name, name), name)
@@ -76,12 +75,37 @@ def _retry(
     return AutomaticPromotion(name, environment, max(times) + RETRY_AFTER)
 
 
+def is_retried(
+    release: Release, environment: str, effective: EffectiveEnvironment, of_release: Sequence[Promotion]
+) -> bool:
+    """Whether ``autoRetries`` allows another attempt after the release's promotions into the environment."""
+    return bool(effective.spec.auto_promote) and _retry(release, environment, effective, of_release) is not None
+
+
 def promotion_name(release: str, environment: str) -> str:
     """``<release>-<environment>``, shortened with a hash if it is too long."""
     name = f"{release}-{environment}"
     if len(name) <= _NAME_LIMIT:
         return name
     return f"{name[: _NAME_LIMIT - 9]}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+
+
+def higher_version(
+    release: Release,
+    environment: str,
+    uids: Mapping[str, str],
+    promotions: Sequence[Promotion],
+    releases: Sequence[Release],
+) -> Release | None:
+    """The highest of ``releases`` because of which this one is not promoted to the environment automatically."""
+    into_environment = [p for p in promotions if p.spec.environment_ref.name == environment]
+    own_version = version_order(release.spec.version)
+    higher = [each for each in releases if version_order(each.spec.version) > own_version]
+    for each in sorted(higher, key=lambda each: version_order(each.spec.version), reverse=True):
+        is_promoted = higher_version_promoted(release, into_environment, [each])
+        if is_promoted or higher_version_was_deployed(release, environment, uids, [each]):
+            return each
+    return None
 
 
 def higher_version_promoted(release: Release, promotions: Sequence[Promotion], releases: Sequence[Release]) -> bool:

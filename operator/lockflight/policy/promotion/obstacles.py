@@ -60,7 +60,7 @@ def find_obstacles(
         if name in plans and isinstance(plan, PlanProblem) and plan.reason == reasons.RENDER_FAILED:
             # It may be due to the values of this environment, so it says nothing about the others.
             obstacles.setdefault((reasons.BINDING, plan.message[:_LONGEST]), []).append(name)
-        s = _snapshot(release, environments[name], effective_environments[name], plan)
+        s = snapshot_ahead(release, environments[name], effective_environments[name], plan)
         for gate, message in (
             *_permanent_problems(s, now),
             *_evidence_that_does_not_count(release, effective_environments[name], rights, now),
@@ -114,9 +114,10 @@ def _evidence_that_does_not_count(
             yield reasons.EVIDENCE, f"evidence {kind} does not count: {'; '.join(row.ignored)}"
 
 
-def _snapshot(
+def snapshot_ahead(
     release: Release, environment: Environment, effective: EffectiveEnvironment, plan: Plan | PlanProblem | None
 ) -> Snapshot:
+    """Return the input of the gates for a promotion that does not exist yet."""
     stack, name = release.metadata.namespace, environment.metadata.name
     promotion = Promotion(
         metadata=Meta(name=f"{release.metadata.name}-{name}", namespace=stack, uid="ahead"),

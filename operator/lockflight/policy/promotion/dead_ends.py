@@ -1,0 +1,167 @@
+"""Why a release does not pass an environment by itself. For ``--wait``, ``why``, and the condition Promotable."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier, find
+from lockflight.api.environment import Environment, Require
+from lockflight.api.promotion import Action, Outcome, Phase, Promotion
+from lockflight.api.release import Release, ReleaseType
+from lockflight.policy.changes.automatic import higher_version, is_retried, was_deployed_to
+from lockflight.policy.changes.emergency import is_emergency
+from lockflight.policy.environments.settings import hold_in_force
+from lockflight.policy.gates import source
+from lockflight.policy.plans.values import missing_overlay
+from lockflight.policy.promotion.obstacles import snapshot_ahead
+from lockflight.policy.snapshot import EffectiveEnvironment
+
+
+@dataclass(frozen=True, slots=True)
+class DeadEnd:
+    """Where a release stops until somebody acts, and why."""
+
+    environment: str
+    reason: str
+    message: str
+    final: bool = True
+    """False if the environment is closed for all releases, and promotes this one when it opens."""
+
+
+@dataclass(frozen=True, slots=True)
+class Way:
+    """A release in its stack. ``promotions`` and ``releases`` include those that ``ApplicationHistory`` selects."""
+
+    release: Release
+    environments: Mapping[str, Environment]
+    effective_environments: Mapping[str, EffectiveEnvironment]
+    promotions: Sequence[Promotion]
+    releases: Sequence[Release]
+    changes: Sequence[ChangeRequest] = ()
+
+    @property
+    def uids(self) -> Mapping[str, str]:
+        """The UIDs of the environments."""
+        return {name: each.metadata.uid for name, each in self.environments.items()}
+
+    def command(self, text: str) -> str:
+        """A command for this stack."""
+        return f"lockflight -n {self.release.metadata.namespace} {text}"
+
+
+def find_dead_end(way: Way, environment: str, now: datetime) -> DeadEnd | None:
+    """What keeps the release from ``environment``, there or upstream; None if it has passed it, or still may."""
+    return _dead_end(way, environment, now, frozenset()) if way.release.status.digest is not None else None
+
+
+def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> DeadEnd | None:
+    release = way.release
+    if name not in way.environments:
+        message = f"environment {name} does not exist: the stack has {', '.join(sorted(way.environments)) or 'none'}"
+        return DeadEnd(name, reasons.ENVIRONMENT_MISSING, message)
+    own = [
+        each
+        for each in way.promotions
+        if (each.spec.release_ref.name, each.spec.environment_ref.name) == (release.metadata.name, name)
+    ]
+    if open_ := [each for each in own if not (each.status.phase and each.status.phase.final)]:
+        needs_upstream = all(map(_waits_for_upstream, open_)) and not _may_skip_environments(way)
+        return _upstream(way, name, now, visited) if needs_upstream else None
+    rows = (row for row in release.status.environments if row.name == name)
+    passage = next(rows, None) if was_deployed_to(release, name, way.uids) else None
+    if passage is not None and passage.signed:
+        return None
+    again = way.command(f"promote {release.metadata.name} --env {name}")
+    if passage is not None and (cause := passage.withdrawn or passage.unhealthy):
+        message = f"its result in {name} no longer counts ({cause}): when that is settled, run {again}"
+        return DeadEnd(name, reasons.UPSTREAM_RESULT_WITHDRAWN, message)
+    deployments = (each for each in own if each.spec.action is Action.DEPLOY)
+    last = max(deployments, key=lambda each: each.metadata.creation_timestamp or now, default=None)
+    if last is not None and last.status.phase is Phase.SUCCEEDED:
+        # The release's status is about to say so.
+        return None
+    if not is_retried(release, name, way.effective_environments[name], own):
+        if last is not None:
+            return _ended(way, last)
+        if own or passage is not None:
+            message = f"it was promoted to {name} before, and did not pass: to try again, run {again}"
+            return DeadEnd(name, reasons.NOT_AUTOMATIC, message)
+    found = (_refused(way, name, now), _upstream(way, name, now, visited), _not_automatic(way, name, again))
+    return _first_final([each for each in found if each is not None])
+
+
+def _ended(way: Way, promotion: Promotion) -> DeadEnd:
+    name, result = promotion.metadata.name, find(promotion.status.conditions, reasons.SUCCEEDED)
+    cause = f": {result.message}" if result and result.message else ""
+    message = f"promotion {name} ended {promotion.status.phase}{cause}; see {way.command(f'why {name}')}"
+    return DeadEnd(promotion.spec.environment_ref.name, reasons.PROMOTION_ENDED, message)
+
+
+def _refused(way: Way, name: str, now: datetime) -> DeadEnd | None:
+    """What speaks against this release in this environment."""
+    release, effective = way.release, way.effective_environments[name]
+    if effective.spec.retired:
+        return DeadEnd(name, reasons.RETIRED, f"{name} is retired, so no release enters it")
+    if (higher := higher_version(release, name, way.uids, way.promotions, way.releases)) is not None:
+        state = "was deployed" if was_deployed_to(higher, name, way.uids) else "is promoted"
+        message = (
+            f"version {release.spec.version} is lower than {higher.spec.version}, which {state} to {name}, so it is "
+            "not promoted there automatically: create a release with a higher version"
+        )
+        is_prerelease = release.spec.version.startswith(f"{higher.spec.version.partition('+')[0]}-")
+        message += " (a version with a hyphen comes before the one without it)" if is_prerelease else ""
+        return DeadEnd(name, reasons.LOWER_VERSION, message)
+    if (missing := missing_overlay(release, name)) is not None:
+        return DeadEnd(name, missing.reason, missing.message)
+    verdict = source.evaluate(snapshot_ahead(release, way.environments[name], effective, None), now)
+    if verdict.outcome is Outcome.DENIED:
+        return DeadEnd(name, verdict.reason, f"{name} rejects it: {verdict.message}")
+    return None
+
+
+def _not_automatic(way: Way, name: str, promote: str) -> DeadEnd | None:
+    release, effective = way.release, way.effective_environments[name]
+    if effective.problems:
+        return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{name} is closed: {'; '.join(effective.problems)}", final=False)
+    if not effective.spec.auto_promote:
+        return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{name} takes no release automatically: run {promote} --wait")
+    if release.hold is not None:
+        message = f"it is on hold ({release.hold.reason}): run {way.command(f'unhold {release.metadata.name}')}"
+        return DeadEnd(name, reasons.HELD, message)
+    if (hold := hold_in_force(effective, release.spec.application)) is not None:
+        return DeadEnd(name, reasons.HELD, f"{name} is paused ({hold.reason})", final=False)
+    return None
+
+
+def _upstream(way: Way, name: str, now: datetime, visited: frozenset[str]) -> DeadEnd | None:
+    effective = way.effective_environments[name]
+    # A cycle is a problem of the environments on it.
+    if effective.spec.tier is Tier.LOCAL or name in visited:
+        return None
+    ends = [_dead_end(way, each, now, visited | {name}) for each in effective.promotes_from]
+    found = [end for end in ends if end is not None]
+    first = _first_final(found)
+    if first is None or effective.spec.require is not Require.ANY:
+        return first
+    return replace(first, final=all(end.final for end in found)) if len(found) == len(ends) else None
+
+
+def _first_final(ends: Sequence[DeadEnd]) -> DeadEnd | None:
+    return max(ends, key=lambda end: end.final, default=None)
+
+
+def _waits_for_upstream(promotion: Promotion) -> bool:
+    is_closed = any(
+        (gate.name, gate.outcome, gate.reason) == (reasons.ORDER, Outcome.WAITING, reasons.UPSTREAM_NOT_PASSED)
+        for gate in promotion.status.gates
+    )
+    return is_closed and promotion.status.execution is None
+
+
+def _may_skip_environments(way: Way) -> bool:
+    """Hotfixes and emergencies do once their change is approved."""
+    name = way.release.metadata.name
+    is_urgent = any(is_emergency(change) and change.spec.release == name for change in way.changes)
+    return is_urgent or way.release.spec.type is ReleaseType.HOTFIX

@@ -1,0 +1,98 @@
+"""``--wait`` ends at once if the release will not get there by itself, and only then."""
+
+from typing import Any
+
+import pytest
+from click.testing import Result
+
+from lockflight.cli.client import Manifest
+from tests.unit.cli.fakes import DIGEST, Clock, FakeApi, data, environment, promotion, release, run
+
+CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0", "--branch", "main", "--tag", "v2.4.0")
+CHART = ("--chart", "oci://registry.example/charts/payments:2.4.0", "--digest", DIGEST)
+FINISHED = {"finishedAt": "2026-11-24T11:59:00Z"}
+ORDER = [{"name": "Order", "outcome": "Waiting", "reason": "UpstreamNotPassed", "message": "not passed"}]
+SOURCE = {"branch": "main", "tag": "v2.4.0"}
+HOLD = {"reason": "maintenance"}
+
+
+def stack(*objects: Manifest, **integration: Any) -> FakeApi:
+    environments = (
+        environment("integration", "Integration", **integration),
+        environment("side", "Integration", promotesFrom=[]),
+        environment("test", "SystemTest", promotesFrom=["integration"]),
+        environment("either", "SystemTest", promotesFrom=["integration", "side"], require="Any"),
+        environment("uat", "UAT", promotesFrom=["test"]),
+    )
+    return FakeApi(*environments, release("2.4.0", source=SOURCE), *objects)
+
+
+def wait(api: FakeApi, to: str, clock: Clock) -> Result:
+    return run(api, *CREATE, *CHART, "--wait", to, "--timeout", "2s", clock=clock)
+
+
+def failed(to: str = "integration", phase: str = "RolledBack") -> Manifest:
+    return promotion("2.4.0", to, phase, **FINISHED)
+
+
+HIGHER = (release("2.5.0"), promotion("2.5.0", "integration", "Succeeded"))
+
+
+@pytest.mark.parametrize(
+    ("api", "to", "cause"),
+    [
+        (stack(*HIGHER), "integration", "2.4.0 is lower than 2.5.0"),
+        (stack(*HIGHER), "test", "2.4.0 is lower than 2.5.0"),
+        (stack(), "uat", "uat takes no release automatically: run lockflight -n payments promote"),
+        (stack(autoPromote=False), "test", "integration takes no release automatically"),
+        (stack(), "tset", "environment tset does not exist"),
+        (stack(retired=True), "integration", "integration is retired"),
+        (stack(entry={"branches": ["stable"]}), "test", "only stable may enter"),
+        (stack(failed()), "test", "promotion payments-2.4.0-integration ended RolledBack"),
+        (stack(failed(phase="Superseded")), "integration", "ended Superseded"),
+        (stack(failed(), failed("side")), "either", "ended RolledBack"),
+        (stack(release("2.4.0", source=SOURCE, hold=HOLD)), "integration", "unhold payments-2.4.0"),
+    ],
+)
+def test_it_ends_at_once_and_says_why(api: FakeApi, to: str, cause: str) -> None:
+    clock = Clock()
+    result = wait(api, to, clock)
+    assert (result.exit_code, clock.slept) == (1, 0)
+    assert cause in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("api", "to"),
+    [
+        (stack(), "test"),
+        (stack(failed("side")), "test"),
+        (stack(failed()), "either"),
+        (stack(failed(), autoRetries=1), "integration"),
+        (stack(hold=HOLD), "integration"),
+        (stack(promotion("2.4.0", "uat")), "uat"),
+        (stack(*HIGHER, promotion("2.4.0", "integration", "Succeeded")), "integration"),
+        (stack(release("2.5.0"), promotion("2.5.0", "integration", "RolledBack")), "integration"),
+    ],
+)
+def test_it_waits_while_a_promotion_can_come(api: FakeApi, to: str) -> None:
+    assert wait(api, to, Clock()).exit_code == 4
+
+
+@pytest.mark.parametrize(
+    ("others", "code"),
+    [
+        ([failed()], 1),
+        ([], 4),
+        ([failed(), release("2.4.0", source=SOURCE, type="Hotfix", basedOn={"name": "payments-2.3.0"})], 4),
+    ],
+)
+def test_promote_does_not_wait_for_an_upstream_that_never_passes(others: list[Manifest], code: int) -> None:
+    api = stack(promotion("2.4.0", "uat", gates=ORDER), *others)
+    result = run(api, "promote", "payments-2.4.0", "--env", "uat", "--wait", "--timeout", "2s")
+    assert (result.exit_code, "ended RolledBack" in result.stderr) == (code, code == 1)
+
+
+def test_why_says_where_a_release_without_promotions_stops() -> None:
+    assert "2.4.0 is lower than 2.5.0" in run(stack(*HIGHER), "why", "payments-2.4.0").stdout
+    first, *_ = data(run(stack(*HIGHER), "why", "payments-2.4.0", "-o", "json"))["stops"]
+    assert (first["environment"], first["reason"]) == ("integration", "LowerVersion")
