@@ -784,6 +784,16 @@ spec:
                           type: string
                         maxItems: 32
                         type: array
+                      registries:
+                        description: 'Registries, as HOST or HOST/PATH, in which an image is the same as any other with
+                          its digest, such as the one that was tested upstream. Default: none.'
+                        items:
+                          maxLength: 256
+                          pattern: ^[-.a-zA-Z0-9]+(:[0-9]{1,5})?(/[-._a-z0-9]+)*$
+                          type: string
+                        maxItems: 32
+                        type: array
+                        x-kubernetes-list-type: set
                       require:
                         description: How precisely image references must identify an image. The default depends on the
                           tier.
@@ -1520,7 +1530,7 @@ spec:
                 - Production
                 type: string
               timeout:
-                description: Maximum duration of one Helm action. Default 10m.
+                description: Maximum duration of each hook and of each rollout, as with helm --timeout. Default 10m.
                 maxLength: 24
                 pattern: ^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$
                 type: string

@@ -158,6 +158,10 @@ class Target(Schema):
     )
 
 
+Registry = Annotated[str, Field(pattern=r"^[-.a-zA-Z0-9]+(:[0-9]{1,5})?(/[-._a-z0-9]+)*$", max_length=256)]
+"""The host of a registry, with an optional path in it."""
+
+
 class Images(Schema):
     """Rules for images in the rendered manifests."""
 
@@ -168,6 +172,11 @@ class Images(Schema):
         tuple[Image, ...],
         Field(max_length=32, description="Additional images allowed in this environment, such as sidecars."),
     ] = ()
+    registries: Annotated[tuple[Registry, ...], Field(max_length=32, json_schema_extra=SET)] | None = Field(
+        None,
+        description="Registries, as HOST or HOST/PATH, in which an image is the same as any other with its digest, "
+        "such as the one that was tested upstream. Default: none.",
+    )
 
 
 class Entry(Schema):
@@ -496,7 +505,9 @@ class EnvironmentSpec(Schema):
     retired: bool | None = Field(
         None, description="true: no release can enter anymore. Running releases remain until they are removed."
     )
-    timeout: Timeout | None = Field(None, description="Maximum duration of one Helm action. Default 10m.")
+    timeout: Timeout | None = Field(
+        None, description="Maximum duration of each hook and of each rollout, as with helm --timeout. Default 10m."
+    )
     canary: CanaryRules | None = Field(None, description="For releases with Argo Rollouts or Flagger.")
     helm: HelmRules | None = Field(None, description="What charts may do beyond the defaults when they are applied.")
     deployer: Deployer | None = Field(

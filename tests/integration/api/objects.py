@@ -116,6 +116,7 @@ def full(kind: str) -> list[Json]:
                 "spec.changeControl.changeSystemRef": {"name": "servicenow"},
                 "spec.drift.additions": {name: ["a*"] for name in (*additions, "annotations", "managers")},
                 "spec.canary": {"role": "sre", "resumeWithin": "2h"},
+                "spec.entry.images.registries": ["released.example/shop"],
                 "spec.helm": {"unknownFields": "Ignore", "noWaitFor": ["Deployment/worker-*"]},
                 "spec.deployer": {**flux, "clusters": [{**flux, "name": "prod-us"}]},
                 "spec.target.furtherNamespaces": [{"name": "kube-system", "resources": ["services"]}],

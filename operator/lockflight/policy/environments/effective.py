@@ -237,7 +237,8 @@ def _merge_images(own: Images | None, base: Images | None, problems: _Problems) 
     if own.require and base.require and order.index(own.require) > order.index(base.require):
         problems.refuse("entry.images.require", own.require, f"{base.require} or stricter")
     strictest = min((r for r in (own.require, base.require) if r), key=order.index, default=None)
-    return Images(require=strictest, local=_merge_lists(base.local, own.local))
+    registries = _merge_lists(base.registries or (), own.registries or ()) or None
+    return Images(require=strictest, local=_merge_lists(base.local, own.local), registries=registries)
 
 
 def _merge_change_control(

@@ -240,6 +240,11 @@ class HoldInForce:
     """Whether the hold is in the tier's baseline, and so applies to every environment of the tier."""
 
 
+def image_registries(spec: EnvironmentSpec) -> tuple[str, ...]:
+    """The registries in which the digest alone identifies an image."""
+    return (spec.entry.images.registries if spec.entry and spec.entry.images else None) or ()
+
+
 def hold_in_force(effective: EffectiveEnvironment, application: str) -> HoldInForce | None:
     """The hold that applies to ``application``; if there are several, the one with the widest scope."""
     base = effective.baseline.spec if effective.baseline is not None else None

@@ -7,7 +7,8 @@ from lockflight.api import reasons
 from lockflight.api.environment import ImagePolicy
 from lockflight.api.release import ReleaseType
 from lockflight.policy.environments.revisions import revision_is_verified
-from lockflight.policy.plans.images import BY_DIGEST, tag_of, without_tag
+from lockflight.policy.environments.settings import image_registries
+from lockflight.policy.plans.images import BY_DIGEST, digest_of, is_copy_of, parse_image, tag_of, without_tag
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan, PlanProblem, short_digest
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
@@ -67,6 +68,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
     local = entry.images.local if entry and entry.images else ()
     allowed = _image_identities(image for row in rows.values() for image in row.images) | _image_identities(local)
+    allowed |= _copies(inputs, plan, allowed)
     by_tag = _images_where(plan, lambda i: _is_among(i, allowed) and not _is_among(i, allowed, rule))
     if by_tag:
         return waiting(
@@ -76,11 +78,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
     untested = _images_where(plan, lambda image: not _is_among(image, allowed))
     if untested:
-        return denied(
-            reasons.IMAGE_NOT_TESTED_UPSTREAM,
-            f"not tested in {', '.join(rows)}: {untested}; remove it from the values of {inputs.effective.name}, "
-            "include it in the release, or ask the platform team to add it to entry.images.local",
+        advice = _how_to_name_registries(inputs, plan, allowed) or (
+            f"remove it from the values of {inputs.effective.name}, include it in the release, or ask the platform "
+            "team to add it to entry.images.local"
         )
+        return denied(reasons.IMAGE_NOT_TESTED_UPSTREAM, f"not tested in {', '.join(rows)}: {untested}; {advice}")
     return passed(f"{len(plan.images)} image(s), all passed upstream")
 
 
@@ -99,12 +101,14 @@ def _same_images_as_before(inputs: GateInput, plan: Plan, rule: ImagePolicy) -> 
     """Check that a release that is applied again has the images that were verified here."""
     row = find_passage(inputs.snapshot, inputs.effective.name)
     verified_images = _image_identities(row.images if row is not None else ())
+    verified_images |= _copies(inputs, plan, verified_images)
     different = _images_where(plan, lambda image: not _is_among(image, verified_images, rule))
     if different:
+        advice = _how_to_name_registries(inputs, plan, verified_images) or "roll back to another release"
         return denied(
             reasons.IMAGE_NOT_TESTED_UPSTREAM,
             f"{inputs.release.metadata.name} was verified here without {different}: Helm's history no longer has that "
-            "revision, so the release would be applied again with untested images; roll back to another release",
+            f"revision, so the release would be applied again with untested images; {advice}",
         )
     return passed(f"{len(plan.images)} image(s), all verified here before")
 
@@ -146,12 +150,13 @@ def _config_release_problem(inputs: GateInput, plan: Plan) -> Verdict | None:
             reasons.UPSTREAM_NOT_PASSED,
             f"{base.metadata.name} has not run anywhere yet, so its images are not known: promote it first",
         )
+    base_images |= _copies(inputs, plan, base_images)
     added = _images_where(plan, lambda image: not _is_among(image, base_images))
     if added:
+        advice = _how_to_name_registries(inputs, plan, base_images) or "create a new version instead"
         return denied(
             reasons.IMAGE_NOT_TESTED_UPSTREAM,
-            f"{base.metadata.name} does not use {added}, and a Config release may only change values: create a new "
-            "version instead",
+            f"{base.metadata.name} does not use {added}, and a Config release may only change values: {advice}",
         )
     return None
 
@@ -164,8 +169,33 @@ def satisfies_policy(image: str, policy: ImagePolicy) -> bool:
 
 
 def _image_identities(images: Iterable[str]) -> set[str]:
-    """Return the references without tags where there is a digest, because the digest alone decides."""
+    """Return the references without tags where there is a digest, because the digest decides within a repository."""
     return {without_tag(image) if BY_DIGEST.search(image) else image for image in images}
+
+
+def _copies(inputs: GateInput, plan: Plan, identities: Collection[str]) -> set[str]:
+    """Return the planned images that have the digest of one of ``identities``, in a registry of this environment."""
+    registries = image_registries(inputs.effective.spec)
+    return _image_identities(i for i in plan.images if any(is_copy_of(i, each, registries) for each in identities))
+
+
+def _registries_to_name(images: Iterable[str], known: Collection[str]) -> tuple[str, ...]:
+    """Return the registries of those ``images`` that differ from a ``known`` one only in their name."""
+    digests, identities = set(map(digest_of, known)) - {""}, _image_identities(known)
+    copies = (image for image in images if digest_of(image) in digests and not _is_among(image, identities))
+    return tuple(sorted({name.registry for name in map(parse_image, copies) if name is not None}))
+
+
+def _how_to_name_registries(inputs: GateInput, plan: Plan, identities: Collection[str]) -> str:
+    """Return the line to add if that is all that the plan's images lack; otherwise nothing."""
+    unknown = [image for image in plan.images if not _is_among(image, identities)]
+    if not all(_registries_to_name([image], identities) for image in unknown):
+        return ""
+    needed = dict.fromkeys((*image_registries(inputs.effective.spec), *_registries_to_name(unknown, identities)))
+    return (
+        f"the digest is the same, but {inputs.effective.name} does not name that registry: the platform team sets "
+        f"spec.entry.images.registries: [{', '.join(needed)}] in the environment; then promote again"
+    )
 
 
 def _is_among(image: str, identities: Collection[str], rule: ImagePolicy = ImagePolicy.ANY) -> bool:

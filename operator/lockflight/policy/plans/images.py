@@ -1,9 +1,10 @@
 """Container images: the parts of their names, where rendered objects use them, and their replacement by digests."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
@@ -155,6 +156,55 @@ def parse_image(image: str) -> ImageName | None:
     if not (_REGISTRY.fullmatch(registry) and _REPOSITORY.fullmatch(repository) and _TAG.fullmatch(tag)):
         return None
     return ImageName(registry, repository, tag)
+
+
+def is_in_registries(image: str, registries: Iterable[str]) -> bool:
+    """Whether the image is in one of ``registries``: hosts, each with an optional path below which the image is."""
+    name = parse_image(image)
+    if name is None:
+        return False
+    place = f"{name.registry.lower().removesuffix(':443')}/{name.repository}/"
+    return any(place.startswith(f"{each.lower().replace(':443/', '/').removesuffix(':443')}/") for each in registries)
+
+
+def digest_of(image: str) -> str:
+    """The digest in the name; empty if it has none."""
+    return image.rpartition("@")[2] if BY_DIGEST.search(image) else ""
+
+
+def is_copy_of(image: str, original: str, registries: Iterable[str]) -> bool:
+    """Whether ``image`` has the digest of ``original``, and is in one of ``registries``. A tag proves nothing."""
+    return digest_of(image) == digest_of(original) != "" and is_in_registries(image, registries)
+
+
+def with_planned_names(
+    live: Mapping[str, Any], planned: Sequence[Mapping[str, Any]], registries: Sequence[str], others: Sequence[str] = ()
+) -> Mapping[str, Any]:
+    """A live object or pod in which copies in ``registries`` are named as their containers are ``planned``, or as in
+    ``others``. So a copy is no difference.
+    """
+    if not registries:
+        return live
+    own_name, changed = str((live.get("metadata") or {}).get("name")), live
+    names = [(str((obj.get("metadata") or {}).get("name")), obj) for obj in planned]
+    # A pod is named after its workload, and several workloads may have the same digest under different tags.
+    names.sort(key=lambda each: (own_name.startswith(each[0]), len(each[0])), reverse=True)
+    for field_path, image in image_fields(live):
+        container = _container_name(live, field_path)
+        same = (new for _, obj in names for path, new in image_fields(obj) if _container_name(obj, path) == container)
+        original = next((each for each in chain(same, others) if is_copy_of(image, each, registries)), image)
+        changed = _with_field(changed, field_path, original)
+    return changed
+
+
+def _container_name(obj: Mapping[str, Any], field_path: FieldPath) -> object:
+    """The name of the container or volume that has this field; None in a custom resource."""
+    value: Any = obj
+    name = None
+    for key in field_path:
+        value = value[key]
+        name = value.get("name") if isinstance(key, int) and isinstance(value, Mapping) else name
+    return name
 
 
 def without_tag(image: str) -> str:

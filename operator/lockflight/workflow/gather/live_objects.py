@@ -13,7 +13,7 @@ from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields
+from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, image_registries
 from lockflight.policy.environments.targets import (
     Baseline,
     RevisionLedger,
@@ -38,6 +38,7 @@ from lockflight.policy.live.manifest_comparison import (
 )
 from lockflight.policy.live.ownership import owner_of
 from lockflight.policy.live.pruning import by_identity, identity
+from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import IgnoredFields, canonical_digest
@@ -297,11 +298,13 @@ async def _compare_object(
 ) -> Sequence[Difference]:
     """The differences of one object. Suspected ones are confirmed by a dry run, which applies defaults."""
     ignored, additions = IgnoredFields(drift_ignored_fields(spec)), accepted_additions(spec, deps.options.additions)
+    live_object = with_planned_names(live_object, [recorded_object], image_registries(spec))
     differences = await asyncio.to_thread(possible_drift, recorded_object, live_object, ignored, additions)
     if not differences:
         return ()
     try:
         reapplied = await deps.target.reapplied(namespace, as_helm_applies(recorded_object, helm_release, namespace))
+        reapplied = with_planned_names(reapplied, [recorded_object], image_registries(spec))
         return confirmed_drift(recorded_object, reapplied, live_object, ignored, additions)
     except (RefusedError, ConflictError, GoneError):
         # The API server no longer accepts the promoted object, so the live one must be different. That does not follow

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 from typing import Any, Final
 
 import structlog
@@ -13,7 +14,7 @@ from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Tier, conditio
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
 from lockflight.policy.access.guard import TargetNamespace
-from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields
+from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, image_registries
 from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.live.additions import describe_remedy
 from lockflight.policy.live.canary_objects import is_canary, possible_copies
@@ -25,6 +26,7 @@ from lockflight.policy.live.manifest_comparison import (
     break_glass_writes,
     compare_with_manifests,
 )
+from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.promotion.canaries.following import allowed_images, foreign_images
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import IgnoredFields
@@ -106,6 +108,9 @@ def _differences(
     images = effective.spec.entry.images if effective.spec.entry else None
     ignored = IgnoredFields(drift_ignored_fields(effective.spec))
     sidecars, additions = images.local if images else (), accepted_additions(effective.spec, deps.options.additions)
+    if registries := image_registries(effective.spec):
+        renamed = partial(with_planned_names, planned=applied, registries=registries, others=sidecars)
+        live = Live({ref: renamed(obj) for ref, obj in live.objects.items()}, tuple(map(renamed, live.pods)))
     return compare_with_manifests(applied, live.objects, live.pods, sidecars, ignored, namespace, additions=additions)
 
 
@@ -312,7 +317,9 @@ def _foreign_images(
     place = target_value(promoted_application(promotion), environment.metadata.name)
     others = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, environment.metadata.namespace, place)
     allowed = allowed_images(promotion, others, effective.spec)
-    return tuple(foreign_images(live.objects.values(), live.pods, allowed))[:1] if allowed is not None else ()
+    if allowed is None:
+        return ()
+    return tuple(foreign_images(live.objects.values(), live.pods, allowed, None, image_registries(effective.spec)))[:1]
 
 
 async def _write_condition(

@@ -15,6 +15,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.canaries import CanaryState, CanaryStatus
 from lockflight.api.common import format_duration
 from lockflight.api.promotion import Action, Attestation, Promotion
+from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.live.canary_objects import Manifest, is_canary
 from lockflight.policy.promotion.canaries import flagger, following
@@ -193,7 +194,8 @@ async def _check_images(run: Run, live: Objects) -> Failure | None:
     if allowed is None:
         return None
     pods = (await run.deps.target.live(run.namespace, (), pods=True)).pods
-    found = next(following.foreign_images(live.values(), pods, allowed, _started_at(run)), None)
+    registries = image_registries(run.effective.spec)
+    found = next(following.foreign_images(live.values(), pods, allowed, _started_at(run), registries), None)
     return Failure(found.readable, summary="A pod of a canary ran an image that was not approved") if found else None
 
 

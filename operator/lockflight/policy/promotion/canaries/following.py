@@ -24,6 +24,7 @@ from lockflight.policy.live.canary_objects import API_VERSIONS, Manifest, at, is
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import Difference
 from lockflight.policy.plans.canary_problems import is_awaited
+from lockflight.policy.plans.images import is_copy_of
 from lockflight.policy.promotion.canaries import flagger, rollouts
 from lockflight.policy.promotion.canaries.progress import Goal, Progress, is_after
 from lockflight.policy.snapshot import Snapshot
@@ -178,14 +179,19 @@ def with_images_before(
 
 
 def foreign_images(
-    objects: Iterable[Manifest], pods: Sequence[Manifest], allowed: Collection[str], since: datetime | None = None
+    objects: Iterable[Manifest],
+    pods: Sequence[Manifest],
+    allowed: Collection[str],
+    since: datetime | None = None,
+    registries: Sequence[str] = (),
 ) -> Iterator[Difference]:
     """Pods of the canaries among ``objects`` with other images than ``allowed``; with ``since``, only newer pods.
 
-    Those count even if they have ended.
+    Those count even if they have ended. Copies in ``registries`` are allowed, too.
     """
     for canary in filter(is_canary, objects):
         for pod, image in pod_images(canary, pods, ended=since is not None):
-            if image not in allowed and (since is None or is_after(at(pod, "metadata", "creationTimestamp"), since)):
+            is_allowed = image in allowed or any(is_copy_of(image, each, registries) for each in allowed)
+            if not is_allowed and (since is None or is_after(at(pod, "metadata", "creationTimestamp"), since)):
                 what = f"runs image {image[:256]}, which neither the approved plan nor the previous one has"
                 yield Difference(ref_of(canary), "/spec/containers", what, image, pod=str(at(pod, "metadata", "name")))
