@@ -61,6 +61,18 @@ def test_status_shows_what_helm_is_waiting_for(stack: Stack) -> None:
     stack.wait_for_phase(promotion, "Aborted")
 
 
+def test_pods_refused_beside_old_ones_are_named_in_why_and_at_the_end(stack: Stack) -> None:
+    stack.install(ONE)
+    stack.wait_for_phase(f"{stack.release('1.0.0')}-integration", "Succeeded")
+    stack.kubectl("create", "quota", "pods", "--hard=pods=0", namespace=f"{stack.name}-integration")
+    promotion = f"{stack.release('1.0.1')}-integration"
+    eventually(lambda: "exceeded quota" in stack.status("lfpromo", promotion).get("waitsFor", ""), "the quota")
+    assert "exceeded quota: pods" in stack.lockflight("why", promotion, person="jo").stdout
+    stack.kubectl("patch", "lfpromo", promotion, "--type=merge", "-p", '{"spec":{"abort":true}}', person="jo")
+    stack.wait_for_phase(promotion, "Aborted")
+    assert "exceeded quota: pods" in stack.condition("lfpromo", promotion, "Succeeded")["message"]
+
+
 def test_status_shows_pods_refused_by_a_quota(stack: Stack) -> None:
     stack.install(ONE)
     stack.kubectl("create", "quota", "pods", "--hard=pods=0", namespace=f"{stack.name}-integration")

@@ -49,6 +49,7 @@ class FakeCluster:
         """Kind and name of deleted live objects, and whether their dependents were orphaned."""
         self._deleted_objects: list[tuple[str, Mapping[str, Any]]] = []
         self.pods: list[Mapping[str, Any]] = []
+        self.warning_events: list[Mapping[str, Any]] = []
         self.labeled: dict[tuple[str, Ref], Mapping[str, str]] = {}
         """Labels of PVCs, Secrets, and ConfigMaps in target namespaces."""
         self.rbacs: dict[_Key, dict[str, Any]] = {}
@@ -251,6 +252,10 @@ class FakeCluster:
             self._check_request("list", "Pod", namespace, "")
         there = self.lives(namespace)
         return Live({ref: there[ref] for ref in refs if ref in there}, tuple(self.pods))
+
+    async def warnings(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        self._check_request("list", "Event", namespace, "")
+        return tuple(self.warning_events)
 
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         self._check_request("apply", obj["kind"], namespace, obj["metadata"]["name"])

@@ -80,3 +80,16 @@ async def test_pods_are_not_read_if_the_release_is_ready_quickly(fake: FakeWorld
     after = [request for request in fake.cluster.requests if request[:2] == ("list", "Pod")]
     # The comparison after the apply is the only one.
     assert len(after) <= len(lists) + 1
+
+
+async def test_the_final_message_says_why_the_pods_did_not_start(fake: FakeWorld) -> None:
+    await fake.environment("integration", INTEGRATION)
+    fake.helm.fail("payments-app", "it is not ready")
+    fake.cluster.pods.append({"metadata": STUCK["metadata"]})
+    involved = {"kind": "Pod", "name": "payments-app-7f-x"}
+    fake.cluster.warning_events.append({"involvedObject": involved, "reason": "FailedMount", "message": "no Secret"})
+    promotion = await fake.promote(await fake.release("1.0.0"), "integration")
+    await fake.settle()
+    conditions = (await fake.status("Promotion", promotion))["conditions"]
+    message = next(each["message"] for each in conditions if each["type"] == "Succeeded")
+    assert "it is not ready; Pod payments-app-7f-x: FailedMount: no Secret" in message

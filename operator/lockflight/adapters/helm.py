@@ -5,19 +5,18 @@ import re
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 from lockflight.adapters import charts, post_renderer
-from lockflight.adapters.api_client import KubeClient, items_of, path_of
+from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.helm_definitions import Definitions, definitions_in
 from lockflight.adapters.helm_engine import Approve, HelmCommands
 from lockflight.adapters.helm_messages import (
     failure_message,
     failure_summary,
     kept_message,
-    one_line,
     refused_definitions_result,
     refused_result,
     revision_of,
@@ -33,18 +32,20 @@ from lockflight.adapters.tool_revisions import ToolRevisions
 from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
 from lockflight.policy.plans.definitions import is_definition
+from lockflight.policy.plans.hooks import hook_events
 from lockflight.policy.terms.plan import PROMOTION_LABEL, HelmStatus, Revision, deployer_user
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult, Recorded, Rendered
 from lockflight.ports.operator import Clock
 
-_LONGEST_WARNING = 500
 _CAPABILITIES_FOR = timedelta(minutes=10)
 _CAPABILITIES_ARE_FRESH_FOR = timedelta(seconds=2)
 """Many promotions can start at the same time."""
 # Helm's own timeouts are shorter, because their messages name what was not ready.
 _AFTER_HELMS_TIMEOUT = 15.0
+_WAITS_FOR_A_HOOK = 3
+"""Until the object of its last run is gone, until it has ended, and until it is gone itself."""
 _TESTS = re.compile(r"^TEST SUITE:\s+([-.a-z0-9]{1,253})\s*$", re.MULTILINE)
 _MOST_TESTS = 8
 
@@ -157,13 +158,13 @@ class HelmCli:
         options: ApplyOptions = DEFAULT_OPTIONS,
     ) -> HelmResult:
         """Roll back to ``revision``, keep its labels, and wait until ready."""
-        if contents:
-            try:
-                recorded = await self._storage.recorded(namespace, helm_release, revision)
-            except PortError as problem:
-                return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {problem}")
-            if recorded is None or not recorded.has_contents(contents):
-                return HelmResult(HelmOutcome.FAILED, changed_revision_message(namespace, helm_release, revision))
+        try:
+            recorded = await self._storage.recorded(namespace, helm_release, revision) if contents or hooks else None
+        except PortError as problem:
+            return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {problem}")
+        if contents and (recorded is None or not recorded.has_contents(contents)):
+            return HelmResult(HelmOutcome.FAILED, changed_revision_message(namespace, helm_release, revision))
+        limits = _Limits.of(timeout, recorded.objects if recorded and hooks else (), "rollback")
         argv = [
             "rollback",
             helm_release,
@@ -172,7 +173,7 @@ class HelmCli:
             *self._applying(timeout),
         ]
         return await self._one_at_a_time(
-            namespace, helm_release, self._run_revision_action(namespace, helm_release, argv, timeout, options=options)
+            namespace, helm_release, self._run_revision_action(namespace, helm_release, argv, limits, options=options)
         )
 
     async def uninstall(
@@ -256,7 +257,7 @@ class HelmCli:
                     job.namespace,
                     job.helm_release,
                     argv,
-                    job.timeout,
+                    _Limits.of(job.timeout, job.approved.planned, "install", "upgrade"),
                     labels=job.labels,
                     approve=approval.refuse,
                     options=job.options,
@@ -292,25 +293,30 @@ class HelmCli:
     ) -> HelmResult:
         # Without --ignore-not-found, which reports success for all errors of reading Helm's storage.
         try:
-            if await self._storage.latest(namespace, helm_release) is None:
+            latest = await self._storage.latest(namespace, helm_release)
+            if latest is None:
                 return HelmResult(HelmOutcome.SUCCEEDED)
+            limits = _Limits.of(timeout, await self._recorded_objects(namespace, helm_release, latest), "delete")
         except PortError as problem:
             return refused_result(f"Helm's storage in {namespace}: {problem}")
         argv = ["uninstall", helm_release, "--wait=watcher", *_timeout(timeout)]
-        return await self._run_revision_action(namespace, helm_release, argv, timeout, options=options)
+        return await self._run_revision_action(namespace, helm_release, argv, limits, options=options)
 
     async def _test(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
         async with self._test_slots:
+            try:
+                latest = await self._storage.latest(namespace, helm_release)
+                limits = _Limits.of(timeout, await self._recorded_objects(namespace, helm_release, latest), "test")
+            except PortError as problem:
+                return refused_result(f"Helm's storage in {namespace}: {problem}")
             args = ["test", helm_release, *_timeout(timeout)]
-            result = await self._run(namespace, args, timeout)
+            result = await self._run(namespace, args, limits)
             if result.interrupted:
-                result = await self._run(namespace, args, timeout, separate_process=True)
+                result = await self._run(namespace, args, limits, separate_process=True)
         log = await self._logs_of_tests(namespace, result)
         if result.code == 0:
             return HelmResult(HelmOutcome.SUCCEEDED, revision=revision_of(result), log=log)
-        return HelmResult(
-            HelmOutcome.FAILED, failure_message(result, timeout), log=log, summary=failure_summary(result, timeout)
-        )
+        return replace(limits.failure(result), log=log)
 
     async def _logs_of_tests(self, namespace: str, result: Finished) -> str:
         """The logs of the pods that Helm names as tests, if they still exist."""
@@ -326,7 +332,7 @@ class HelmCli:
         namespace: str,
         helm_release: str,
         argv: Sequence[str],
-        timeout: timedelta,
+        limits: "_Limits",
         *,
         labels: Mapping[str, str] | None = None,
         approve: Approve | None = None,
@@ -349,18 +355,17 @@ class HelmCli:
             return HelmResult(HelmOutcome.FAILED, helm_lock_message(before, namespace))
         if argv[0] == "upgrade":
             listed_version = self._storage.last_listed_version(namespace, helm_release)
-        started = datetime.now(UTC)
         own = _OwnRevision(argv[0], before.revision if before else 0, (labels or {}).get(PROMOTION_LABEL, ""))
         try:
             result = await self._run(
-                namespace, argv, timeout, listed_version=listed_version, approve=approve, options=options
+                namespace, argv, limits, listed_version=listed_version, approve=approve, options=options
             )
             if result.interrupted:
                 # Another action may be the cause, so this one is repeated in a process of its own.
                 own_revision = await self._fail_pending_revision(namespace, helm_release, own)
                 own = replace(own, before=max(own.before, own_revision))
                 result = await self._run(
-                    namespace, argv, timeout, separate_process=True, approve=approve, options=options
+                    namespace, argv, limits, separate_process=True, approve=approve, options=options
                 )
         except asyncio.CancelledError:
             await finish_despite_cancellation(self._fail_pending_revision(namespace, helm_release, own))
@@ -371,35 +376,14 @@ class HelmCli:
                 revision = await self._fail_pending_revision(namespace, helm_release, own)
             return HelmResult(HelmOutcome.SUCCEEDED, kept_message(result), revision)
         revision = await self._fail_pending_revision(namespace, helm_release, own)
-        message = failure_message(result, timeout)
-        warning = await self._warning(namespace, helm_release, message, started)
-        return HelmResult(
-            HelmOutcome.FAILED, f"{message}{warning}", revision, summary=failure_summary(result, timeout, warning)
-        )
+        return replace(limits.failure(result), revision=revision)
 
-    async def _warning(self, namespace: str, helm_release: str, message: str, since: datetime) -> str:
-        """The latest warning event about one of the objects, because Helm does not say why something is not ready."""
-        if "not ready" not in message:
-            return ""
-        path = path_of("api", "v1", "namespaces", namespace, "events")
-        query = {"fieldSelector": "type=Warning", "limit": "200"}
-        try:
-            events = items_of(await self._client.get(path, query, impersonate=deployer_user(namespace)))
-        except PortError:
-            return ""
-        warnings = [
-            (event_time, event)
-            for event in events
-            if (event_time := str(event.get("lastTimestamp") or event.get("eventTime") or ""))
-            >= f"{since:%Y-%m-%dT%H:%M:%S}"
-            and str(event["involvedObject"].get("name", "")).startswith(helm_release)
-        ]
-        if not warnings:
-            return ""
-        _, latest = max(warnings, key=lambda pair: pair[0])
-        involved = latest["involvedObject"]
-        text = one_line(str(latest.get("message", "")))[:_LONGEST_WARNING]
-        return f"; {involved.get('kind')} {involved.get('name')}: {latest.get('reason')}: {text}"
+    async def _recorded_objects(
+        self, namespace: str, helm_release: str, revision: Revision | None
+    ) -> Sequence[Mapping[str, Any]]:
+        """Nothing if Helm cannot read the revision either. Raises PortError."""
+        recorded = await self._storage.recorded(namespace, helm_release, revision.revision) if revision else None
+        return recorded.objects if recorded else ()
 
     async def _fail_pending_revision(self, namespace: str, helm_release: str, own: "_OwnRevision") -> int:
         """The revision created by our own action. Marked as failed if it was left pending.
@@ -425,7 +409,7 @@ class HelmCli:
         self,
         namespace: str,
         argv: Sequence[str],
-        timeout: timedelta,
+        limits: "_Limits",
         *,
         separate_process: bool = False,
         listed_version: str = "",
@@ -438,7 +422,7 @@ class HelmCli:
             *("--kube-as-user", deployer_user(namespace)),
             *("--qps", "50", "--burst-limit", "100"),
         ]
-        seconds = timeout.total_seconds() + _AFTER_HELMS_TIMEOUT
+        seconds = limits.whole.total_seconds() + _AFTER_HELMS_TIMEOUT
         try:
             return await self._commands.act(
                 args,
@@ -474,6 +458,27 @@ class HelmCli:
 
 class _DefinitionsError(Exception):
     """The API server refused an object of the chart's folder crds."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Limits:
+    """How long an action may take."""
+
+    each_wait: timedelta
+    """Helm gives each of its waits the whole timeout."""
+    whole: timedelta
+    """All waits together. An action that takes longer hangs, and is stopped."""
+
+    @classmethod
+    def of(cls, timeout: timedelta, objects: Sequence[Mapping[str, Any]], *actions: str) -> "_Limits":
+        """For the rollout, and for the hooks among ``objects`` that run with one of ``actions``."""
+        runs = sum(action in event for obj in objects for event in hook_events(obj) for action in actions)
+        return cls(timeout, timeout * (1 + _WAITS_FOR_A_HOOK * runs))
+
+    def failure(self, result: Finished) -> HelmResult:
+        """The result of an action that has failed."""
+        limit = self.whole if result.timed_out else self.each_wait
+        return HelmResult(HelmOutcome.FAILED, failure_message(result, limit), summary=failure_summary(result, limit))
 
 
 @dataclass(slots=True)

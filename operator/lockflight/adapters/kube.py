@@ -197,6 +197,10 @@ class KubeCluster:
         """Objects in a target namespace, read as its deployer. Raises PortError."""
         return await self._live.read(namespace, refs, pods=pods)
 
+    async def warnings(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        """The warning events in a target namespace, and all events of claims. Raises PortError."""
+        return await self._live.warnings(namespace)
+
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         """The result of applying ``obj`` again with Helm: a dry run as its deployer. Raises PortError."""
         return await self._live.reapplied(namespace, obj)

@@ -55,6 +55,11 @@ class AnyTarget:
         target, name = self._target_of(namespace)
         return await target.live(name, refs, pods=pods)
 
+    async def warnings(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        """Events that may say why pods do not start."""
+        target, name = self._target_of(namespace)
+        return await target.warnings(name)
+
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         """A dry run of applying an object again."""
         target, name = self._target_of(namespace)

@@ -29,6 +29,9 @@ _FEW = 2
 HELM = "helm"
 """The field manager under which Helm applies."""
 _WHOLE = "application/json"
+_EVENT_SELECTORS: Final = ("type=Warning", "type=Normal,involvedObject.kind=PersistentVolumeClaim")
+"""That no volume fits a claim is a normal event."""
+_MAX_EVENT_PAGES: Final = 8
 
 
 class LiveObjects:
@@ -46,6 +49,19 @@ class LiveObjects:
             self._pods(namespace) if pods else _none(),
         )
         return Live({ref: obj for objects in by_kind for ref, obj in objects.items()}, tuple(running))
+
+    async def warnings(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        """The warning events, and all events of claims. Raises PortError."""
+        path, events = path_of("api", "v1", "namespaces", namespace, "events"), list[Mapping[str, Any]]()
+        for selector in _EVENT_SELECTORS:
+            query = {"fieldSelector": selector, "limit": "500"}
+            for _ in range(_MAX_EVENT_PAGES):
+                page = await self._client.get(path, query, impersonate=deployer_user(namespace))
+                events += items_of(page)
+                query["continue"] = (page.get("metadata") or {}).get("continue") or ""
+                if not query["continue"]:
+                    break
+        return events
 
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         """Dry run of a server-side apply with Helm's field manager. Raises PortError; GoneError for an unknown kind."""

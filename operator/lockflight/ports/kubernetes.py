@@ -100,6 +100,10 @@ class Target(Protocol):
         """Objects in a target namespace and, with ``pods``, its pods, read as its virtual deployer."""
         ...
 
+    async def warnings(self, namespace: str) -> Sequence[Mapping[str, Any]]:
+        """The warning events in a target namespace, and all events of claims, read as its virtual deployer."""
+        ...
+
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         """The result of applying ``obj`` again with Helm: a dry run as the deployer of the target namespace."""
         ...

@@ -279,6 +279,28 @@ async def test_a_hook_that_timed_out_does_not_go_on_after_the_rollback(app: App)
     assert app.get("job", "work") == {}
 
 
+async def test_an_action_is_not_stopped_before_each_hook_has_had_the_timeout(
+    app: App, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    act, allowed = app.helm._commands.act, {}
+
+    async def measured(args: Any, *, seconds: float, **others: Any) -> Any:
+        allowed[args[0]] = seconds / app.job.timeout.total_seconds()
+        return await act(args, seconds=seconds, **others)
+
+    monkeypatch.setattr(app.helm._commands, "act", measured)
+    await app.deploy(config_map(), job(hook="post-install,post-rollback,test,pre-delete"))
+    await app.roll_back(1)
+    await app.helm.test(app.namespace, "shop-app", app.job.timeout)
+    await app.helm.uninstall(app.namespace, "shop-app", app.job.timeout)
+    assert {action for action, timeouts in allowed.items() if timeouts > 2} == {
+        "upgrade",
+        "rollback",
+        "test",
+        "uninstall",
+    }
+
+
 async def test_hooks_that_did_not_run_for_a_revision_are_not_among_its_applied_objects(app: App) -> None:
     async def applied(revision: int) -> list[str]:
         recorded = await app.helm.recorded(app.namespace, "shop-app", revision)

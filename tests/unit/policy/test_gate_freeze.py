@@ -1,5 +1,6 @@
 """The gates Freeze and ChangeWindow."""
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -12,7 +13,7 @@ from lockflight.policy.changes import authorization
 from lockflight.policy.changes.override import aborting_freeze, change_is_exempt, freeze_permits, overridden_freezes
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.terms.plan import Footprint, HelmStatus, Hook, Plan
 from tests.unit.policy.builders import (
     BEFORE,
     FIVE,
@@ -207,6 +208,20 @@ def took(minutes: int, days: int, **status: Any) -> Promotion:
     began = NOW - hours(24 * days)
     name = f"ago-{days}"
     return promotion(name, phase=Phase.SUCCEEDED, started=began, verified=began + timedelta(minutes=minutes), **status)
+
+
+def test_without_a_measurement_each_hook_that_runs_adds_the_timeout() -> None:
+    s = world(freezes=(freeze(start="2026-12-01T13:25:00"),))
+    assert isinstance(s.plan, Plan)
+    plan = s.plan
+
+    def is_open(kind: str, *events: str) -> bool:
+        part = Footprint("app", "", "", "", {}, {}, hooks=(Hook(kind, "a", "", events=events),))
+        return verdict(reasons.FREEZE, replace(s, revisions=(), plan=replace(plan, parts=(part,)))).open
+
+    assert not is_open("Job", "pre-install", "post-install")
+    assert is_open("Job", "pre-install", "pre-upgrade", "pre-delete")
+    assert is_open("Secret", "pre-install", "post-install")
 
 
 def test_the_expected_duration_is_the_longest_of_five_deployments() -> None:

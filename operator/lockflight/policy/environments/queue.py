@@ -169,8 +169,8 @@ class ExpectedDuration:
 def expected_duration(s: Snapshot) -> ExpectedDuration:
     """The longest of the last five successful deployments of this application here, including verification.
 
-    Without any, the environment's timeout. At least what its canaries and its metrics take. For an activity, the
-    duration in its spec.
+    Without any, the environment's timeout for the rollout and for each hook with pods. At least what its canaries and
+    its metrics take. For an activity, the duration in its spec.
     """
     activity = s.change.spec.activity if s.change else None
     if activity is not None:
@@ -197,8 +197,18 @@ def _estimate(s: Snapshot, latest: tuple[timedelta, ...]) -> ExpectedDuration:
         )
     timeout = (s.effective.spec.timeout if s.effective else None) or DEFAULT_TIMEOUT
     explanation = f"no deployment was measured yet, so spec.timeout applies, {timeout}"
+    hooks = _hook_runs(s)
+    explanation += f", to the rollout and to each of {hooks} hook(s)" if hooks else ""
     explanation += f", and its canary takes {format_duration(canaries)}" if canaries else ""
-    return ExpectedDuration(parse_duration(timeout) + canaries, explanation)
+    return ExpectedDuration(parse_duration(timeout) * (1 + hooks) + canaries, explanation)
+
+
+def _hook_runs(s: Snapshot) -> int:
+    """How often Helm waits for the Job or the pod of a hook."""
+    action = "rollback" if s.promotion.spec.action is Action.ROLLBACK else "upgrade" if s.revisions else "install"
+    parts = s.plan.parts if isinstance(s.plan, Plan) else ()
+    hooks = (hook for part in parts for hook in ((part.upgrade or part) if s.revisions else part).hooks)
+    return sum(event.endswith(action) for hook in hooks if hook.kind in ("Job", "Pod") for event in hook.events)
 
 
 def canary_duration(s: Snapshot) -> timedelta:

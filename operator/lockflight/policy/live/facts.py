@@ -355,7 +355,8 @@ def _merge(fields: dict[str, Any], key: str, branch: Mapping[str, Any]) -> None:
 
 _PULL: Final = frozenset({"ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"})
 _CREATE: Final = frozenset({"CreateContainerConfigError", "CreateContainerError", "RunContainerError"})
-_LONGEST: Final = 240
+_STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+_LONGEST: Final = 600
 
 
 @dataclass(frozen=True, slots=True)
@@ -365,6 +366,8 @@ class PodProblem:
     pod: str
     kind: str
     text: str
+    of: str = "Pod"
+    """The kind of the object that ``pod`` names."""
 
 
 def pod_problems(pods: Sequence[Mapping[str, Any]], workloads: Collection[str]) -> tuple[PodProblem, ...]:
@@ -389,7 +392,7 @@ def rejected_pods(deployments: Iterable[Mapping[str, Any]]) -> tuple[PodProblem,
     """Deployments whose pods are rejected by a quota or an admission rule."""
     return tuple(
         PodProblem(
-            str(each["metadata"].get("name", "")), "refused", f"cannot be created: {_one_line(row.get('message'))}"
+            str(each["metadata"].get("name", "")), "refused", f"cannot be created: {one_line(row.get('message'))}"
         )
         for each in deployments
         for row in (each.get("status") or {}).get("conditions") or ()
@@ -401,7 +404,7 @@ def describe_problems(problems: Sequence[PodProblem]) -> str:
     """The first problem, and how many more pods have one."""
     first, pods = problems[0], len({each.pod for each in problems})
     other_pods = f" (and {pods - 1} more)" if pods > 1 else ""
-    return f"{'Pods of ' if first.kind == 'refused' else 'Pod '}{first.pod}{other_pods}: {first.text}"
+    return f"{'Pods of' if first.kind == 'refused' else first.of} {first.pod}{other_pods}: {first.text}"
 
 
 def _belongs_to_workload(pod: str, workloads: Collection[str]) -> bool:
@@ -411,23 +414,33 @@ def _belongs_to_workload(pod: str, workloads: Collection[str]) -> bool:
 def _scheduling_problem(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     for row in (pod.get("status") or {}).get("conditions") or ():
         if row.get("type") == "PodScheduled" and row.get("status") == "False":
-            yield "Unschedulable", f"cannot be scheduled: {_one_line(row.get('message') or row.get('reason'))}"
+            yield "Unschedulable", f"cannot be scheduled: {one_line(row.get('message') or row.get('reason'))}"
 
 
 def _container_problem(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
     status = pod.get("status") or {}
     for row in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         waits, name = (row.get("state") or {}).get("waiting") or {}, row.get("name")
-        reason, message = str(waits.get("reason", "")), _one_line(waits.get("message"))
+        reason, message = str(waits.get("reason", "")), one_line(waits.get("message"))
         if reason in _PULL:
             yield f"{name} image", f"container {name}: image {row.get('image')} cannot be pulled: {message or reason}"
         elif reason in _CREATE:
             yield f"{name} create", f"container {name} cannot be created: {message or reason}"
         elif reason == "CrashLoopBackOff":
-            ended = (row.get("lastState") or {}).get("terminated") or {}
-            yield f"{name} crash", f"container {name} crashes, exit code {ended.get('exitCode', 'unknown')}"
+            yield f"{name} crash", f"container {name} crashes, {_exit((row.get('lastState') or {}).get('terminated'))}"
+        elif (ended := (row.get("state") or {}).get("terminated") or {}).get("exitCode"):
+            yield f"{name} crash", f"container {name} has failed, {_exit(ended)}"
+        elif reason not in _STARTING:
+            yield f"{name} create", f"container {name} waits: {message or reason}"
 
 
-def _one_line(text: object) -> str:
+def _exit(ended: Mapping[str, Any] | None) -> str:
+    """Without the container's own message, which can be the end of its log."""
+    code, cause = (ended or {}).get("exitCode", "unknown"), (ended or {}).get("reason")
+    return f"exit code {code}" if cause in (None, "Error", "Completed") else f"exit code {code} ({cause})"
+
+
+def one_line(text: object) -> str:
+    """What Kubernetes says, short enough for a status."""
     text_words = " ".join(str(text or "").split())
     return text_words if len(text_words) <= _LONGEST else f"{text_words[: _LONGEST - 1]}…"

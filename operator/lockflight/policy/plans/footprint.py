@@ -15,6 +15,7 @@ from lockflight.policy.plans.canaries import planned_canaries
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.hooks import (
     Objects,
+    hook_events,
     is_hook,
     name_of,
     names_when_rendered_again,
@@ -158,7 +159,7 @@ def hooks_of(objects: Objects, again: Objects) -> tuple[Hook, ...]:
     names = names_when_rendered_again(objects, again)
     hooks = ((str(obj.get("kind")), name_of(obj), obj) for obj in objects if is_hook(obj))
     return tuple(
-        Hook(kind, name, _object_digest(obj), is_test_hook(obj), names.get((kind, name), ""))
+        Hook(kind, name, _object_digest(obj), is_test_hook(obj), names.get((kind, name), ""), hook_events(obj))
         for kind, name, obj in hooks
     )
 

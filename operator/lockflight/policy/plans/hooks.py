@@ -22,6 +22,12 @@ def is_hook(obj: Manifest) -> bool:
     return "helm.sh/hook" in ((obj.get("metadata") or {}).get("annotations") or {})
 
 
+def hook_events(obj: Manifest) -> tuple[str, ...]:
+    """When Helm runs the object, such as pre-upgrade or test; empty if it is no hook."""
+    events = ((obj.get("metadata") or {}).get("annotations") or {}).get("helm.sh/hook") or ""
+    return tuple(filter(None, (event.strip().lower() for event in str(events).split(","))))
+
+
 def name_of(obj: Manifest) -> str:
     """The name of an object, or the prefix from which the API server generates it."""
     meta = obj.get("metadata") or {}

@@ -192,6 +192,8 @@ class Hook:
     is_test: bool = False
     name_again: str = ""
     """Its name in a second rendering; empty if there was none."""
+    events: tuple[str, ...] = ()
+    """When Helm runs it, such as pre-upgrade."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,8 +1,8 @@
 """The state of a promotion that this process executes: its status, fencing, and what Helm is waiting for."""
 
 import asyncio
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from collections.abc import AsyncIterator, Awaitable, Collection, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, Final
@@ -19,7 +19,8 @@ from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.environments.outage import outage_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import application_revisions
-from lockflight.policy.live.facts import PodProblem, describe_problems, has_no_pods, pod_problems, rejected_pods
+from lockflight.policy.live.facts import PodProblem
+from lockflight.policy.live.start_problems import STARTING, describe_causes, last_word
 from lockflight.policy.records import applied_entry
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import Ref, Revision
@@ -32,6 +33,7 @@ from lockflight.workflow.audit.chart_values import seal_metrics_servers
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.live_objects import read_revisions, recorded_revisions
 from lockflight.workflow.helm.pin import Component
+from lockflight.workflow.helm.start_problems import Awaited, read_start_problems
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps, RunningPromotion
@@ -67,7 +69,7 @@ class Run:
     namespace: str
     application: str
     timeout: timedelta
-    """Timeout of each Helm action."""
+    """Timeout of each hook, and of each rollout."""
     revisions: tuple[Revision, ...]
     release: Release | None
     effective: EffectiveEnvironment | None
@@ -296,6 +298,8 @@ FIRST_CHECK_AFTER: Final = timedelta(seconds=4)
 CHECK_INTERVAL: Final = timedelta(seconds=5)
 SLOW_CHECK_INTERVAL: Final = timedelta(seconds=20)
 _FREQUENT_CHECKS: Final = 12
+_MAX_BEFORE_CAUSES: Final = 1024
+"""How much of a message is left to Helm, which may list many objects."""
 
 
 def waits_for_deployer(
@@ -335,11 +339,45 @@ async def seal_intent(run: Run, gathered: Gathered, removes: Sequence[str]) -> N
         await run.save(run.status.with_fields(waits_for=run.deployer))
 
 
-@asynccontextmanager
-async def report_pod_problems(run: Run, workloads: Collection[Ref]) -> AsyncIterator[None]:
+@dataclass(slots=True)
+class _PodWatch:
+    awaited: Awaited
+    subject: str = ""
+    """How ``waitsFor`` begins; empty for the deployer."""
+    last_seen: Sequence[PodProblem] = ()
+
+
+async def with_causes(run: Run, awaited: Awaited, action: Awaitable[HelmResult], subject: str = "") -> HelmResult:
+    """Run an action. While it runs, and in its result if it fails, say why new pods do not start.
+
+    Nothing is awaited before the action, so that an abort finds it.
+    """
+    watch = _PodWatch(replace(awaited, no_wait_for=apply_options(run.effective).no_wait_for), subject)
+    async with _watching(run, watch):
+        result = await action
+    if succeeded(result):
+        return result
+    problems = watch.last_seen
+    has_applied = bool(result.revision) or awaited.action == "test"
+    if result.outcome is HelmOutcome.FAILED and has_applied:
+        with suppress(PortError):
+            problems = last_word(watch.last_seen, await read_start_problems(run.deps, watch.awaited))
+    if not problems:
+        return result
+    causes = describe_causes(problems)
+    message = f"{truncate(result.message, _MAX_BEFORE_CAUSES)}; {causes}"
+    return replace(result, message=message, summary="; ".join(filter(None, (result.summary, causes))))
+
+
+def report_pod_problems(run: Run, workloads: Collection[Ref]) -> AbstractAsyncContextManager[None]:
     """While a Helm action runs inside the block, status shows why the pods of ``workloads`` are not ready."""
+    return _watching(run, _PodWatch(Awaited(run.namespace, refs=workloads)))
+
+
+@asynccontextmanager
+async def _watching(run: Run, watch: _PodWatch) -> AsyncIterator[None]:
     ended = asyncio.Event()
-    watcher = asyncio.create_task(_watch_pods(run, workloads, ended))
+    watcher = asyncio.create_task(_watch_pods(run, watch, ended))
     try:
         yield
     finally:
@@ -347,9 +385,9 @@ async def report_pod_problems(run: Run, workloads: Collection[Ref]) -> AsyncIter
         await watcher
 
 
-async def _watch_pods(run: Run, workloads: Collection[Ref], ended: asyncio.Event) -> None:
+async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
     reported = frozenset[tuple[str, str]]() if run.status.waits_for == run.deployer else None
-    checks = 0
+    checks, has_warned = 0, False
     while not await run.deps.sleep_unless(
         ended,
         FIRST_CHECK_AFTER if not checks else CHECK_INTERVAL if checks < _FREQUENT_CHECKS else SLOW_CHECK_INTERVAL,
@@ -361,20 +399,27 @@ async def _watch_pods(run: Run, workloads: Collection[Ref], ended: asyncio.Event
                     await run.save(run.status.with_fields(waits_for=outage))
                 reported = None
                 continue
-            problems, tool = await _pod_problems(run, workloads), _tool_progress(run)
-            now = frozenset((each.pod, each.kind) for each in problems) or frozenset({("", tool)} if tool else ())
-            if now == reported or ended.is_set():
+            problems, tool = await read_start_problems(run.deps, watch.awaited), _tool_progress(run)
+            if ended.is_set():
+                break
+            watch.last_seen = problems
+            # What a healthy pod passes through changes its text, but not its kind.
+            states = ((each.pod, each.text[:40] if each.kind == STARTING else each.kind) for each in problems)
+            now = frozenset(states) or frozenset({("", tool)} if tool else ())
+            if now == reported:
                 continue
             text = tool or run.deployer
             if problems:
-                text = f"{tool.partition(': ')[0] or run.deployer}: {run.shown(describe_problems(problems))}"
+                subject = watch.subject or tool.partition(": ")[0] or run.deployer
+                text = f"{subject}: {run.shown(describe_causes(problems))}"
             text = truncate(text, 512)
             await run.save(run.status.with_fields(waits_for=text))
         except PortError:
             # Helm's own message is reported in any case.
             continue
-        if problems and not reported:
+        if not has_warned and any(each.kind != STARTING for each in problems):
             run.deps.events.emit(run.promotion, Severity.WARNING, reasons.PODS_NOT_READY, text)
+            has_warned = True
         reported = now
     if reported:
         run.status = run.status.with_fields(waits_for=run.deployer)
@@ -393,17 +438,6 @@ def _outage(run: Run) -> str | None:
     if cluster is None or outage_of(cluster) is None:
         return None
     return f"{CANNOT_CONTINUE}: cluster {name} is not ready; the deployment continues when it is back"
-
-
-async def _pod_problems(run: Run, workloads: Collection[Ref]) -> tuple[PodProblem, ...]:
-    """Problems of the pods, or of Deployments that have no pods at all."""
-    names = [each.name for each in workloads]
-    live = await run.deps.target.live(run.namespace, (), pods=True)
-    deployments = [each for each in workloads if each.kind == "Deployment"]
-    if not deployments or not has_no_pods(live.pods, names):
-        return pod_problems(live.pods, names)
-    live_deployments = await run.deps.target.live(run.namespace, deployments, pods=False)
-    return rejected_pods(live_deployments.objects.values())
 
 
 def apply_options(effective: EffectiveEnvironment | None) -> ApplyOptions:

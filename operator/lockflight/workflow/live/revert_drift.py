@@ -42,6 +42,7 @@ from lockflight.workflow.helm.deployers import deploy
 from lockflight.workflow.helm.pin import Component
 from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.helm.run import apply_options, lock_cleared_message, succeeded
+from lockflight.workflow.helm.start_problems import Awaited, message_with_causes
 from lockflight.workflow.live.unauthorized import stored_record_name
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import helm_job
@@ -152,7 +153,9 @@ async def _revert_if_allowed(
             effective,
             replace(job, timeout=timeout, options=apply_options(effective), keep_definitions=True),
         )
-        problems += [] if succeeded(result) else [f"{job.helm_release}: {redact(result.message, _secret_values(read))}"]
+        if not succeeded(result):
+            message = await message_with_causes(deps, Awaited(target.namespace, job.helm_release), result)
+            problems.append(f"{job.helm_release}: {redact(message, _secret_values(read))}")
     deps.metrics.count(
         "drift_corrections_total",
         stack=environment.metadata.namespace,
@@ -273,7 +276,8 @@ async def _roll_back_drifted(
         )
         result = await deploy(deps, component, effective, action)
         if not succeeded(result):
-            problems.append(f"{name}: {result.message}")
+            awaited = Awaited(target.namespace, name, "rollback")
+            problems.append(f"{name}: {await message_with_causes(deps, awaited, result)}")
     return problems
 
 

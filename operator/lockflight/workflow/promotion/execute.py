@@ -28,7 +28,6 @@ from lockflight.policy.environments.revisions import (
 )
 from lockflight.policy.environments.targets import obsolete_helm_releases, promoted_application
 from lockflight.policy.environments.waves import next_wave
-from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.live.pruning import describe_kept
 from lockflight.policy.plans.data_objects import allowed_deletions
@@ -50,11 +49,12 @@ from lockflight.workflow.helm.run import (
     PlannedRun,
     Run,
     apply_options,
-    report_pod_problems,
     seal_intent,
     stopped_before,
     succeeded,
+    with_causes,
 )
+from lockflight.workflow.helm.start_problems import Awaited, awaited_refs
 from lockflight.workflow.helm.take_over import take_over_objects
 from lockflight.workflow.live.compare import compare_applied
 from lockflight.workflow.plans.rendering import comparable_objects
@@ -439,11 +439,13 @@ async def _run_deployer(
     """
     clock, name = run.deps.clock, component.helm_release
     started_at = clock.now()
-    pods = [ref_of(obj) for obj in action.approved.planned if has_pods(obj)] if isinstance(action, HelmJob) else []
+    awaited = Awaited(run.namespace, name, "rollback")
+    if isinstance(action, HelmJob):
+        refs = awaited_refs(action.approved.planned, "upgrade", run.namespace, action.approved.planned_again)
+        awaited = Awaited(run.namespace, name, refs=refs)
     run.running.helm_release = (run.namespace, name)
     try:
-        async with report_pod_problems(run, pods):
-            result = await deployer.apply(action, partial(run.record_tool, name))
+        result = await with_causes(run, awaited, deployer.apply(action, partial(run.record_tool, name)))
     finally:
         run.running.helm_release = None
     if isinstance(action, HelmJob) and result.summary:

@@ -25,7 +25,8 @@ from lockflight.workflow.helm.deployers import deploy, halt_tools
 from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.helm.pruning import find_donors, plan_transfer, settle, takes_workloads, uninstall_component
 from lockflight.workflow.helm.replace import replace_for_rollback
-from lockflight.workflow.helm.run import Failure, PlannedRun, Run, succeeded
+from lockflight.workflow.helm.run import Failure, PlannedRun, Run, succeeded, with_causes
+from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.helm.take_over import why_not_uninstall
 from lockflight.workflow.promotion import canaries, external
 from lockflight.workflow.promotion.phases import finished_status, progress_conditions
@@ -273,7 +274,8 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
     started_at = clock.now()
     if row.previous_revision == 0:
         action, description = "uninstall", f"uninstall of {row.helm_release}"
-        result = await uninstall_component(run, run.component(row.helm_release), kept)
+        removal = uninstall_component(run, run.component(row.helm_release), kept)
+        result = await with_causes(run, Awaited(run.namespace, row.helm_release, "delete"), removal)
     else:
         action, description = "rollback", f"rollback of {row.helm_release} to revision {row.previous_revision}"
         await run.expect(row.helm_release, next_revision(run.revisions, row.helm_release))
@@ -301,7 +303,8 @@ async def _roll_back(run: Run, status: ComponentStatus) -> HelmResult:
     component = await plan_transfer(run, status.helm_release, rollback, targets.values())
     if isinstance(component, HelmResult):
         return component
-    return await deploy(run.deps, component, run.effective, rollback, partial(run.record_tool, status.helm_release))
+    action = deploy(run.deps, component, run.effective, rollback, partial(run.record_tool, status.helm_release))
+    return await with_causes(run, Awaited(run.namespace, status.helm_release, "rollback"), action)
 
 
 async def _finish_remediation(

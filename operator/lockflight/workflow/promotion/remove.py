@@ -10,7 +10,8 @@ from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.helm.pruning import uninstall_component
-from lockflight.workflow.helm.run import Failure, Run, seal_intent, succeeded
+from lockflight.workflow.helm.run import Failure, Run, seal_intent, succeeded, with_causes
+from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.promotion.phases import finished_status, permission_revoked
 from lockflight.workflow.promotion.waves import finish_cluster
 
@@ -104,7 +105,8 @@ async def _uninstall(run: Run, name: str, kept: list[str]) -> HelmResult:
     try:
         if run.running.aborted.is_set():
             return HelmResult(HelmOutcome.CANCELED, "aborted before it started")
-        result = await uninstall_component(run, run.component(name), kept)
+        removal = uninstall_component(run, run.component(name), kept)
+        result = await with_causes(run, Awaited(run.namespace, name, "delete"), removal)
     finally:
         run.running.helm_release = None
     return run.timed("uninstall", result, (clock.now() - started_at).total_seconds())

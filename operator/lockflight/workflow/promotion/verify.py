@@ -12,11 +12,12 @@ from lockflight.api.promotion import Action, VerificationStatus
 from lockflight.policy.analysis.rules import metric_verifications
 from lockflight.policy.approvals.external import external_verifications, pending_verification
 from lockflight.policy.environments.waves import next_wave
-from lockflight.policy.terms.plan import deployer_user
+from lockflight.policy.terms.plan import Ref, deployer_user
 from lockflight.ports.errors import NotLeaderError, PortError, UnreachableError
-from lockflight.ports.kubernetes import JobResult
+from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
-from lockflight.workflow.helm.run import Failure, PlannedRun, succeeded
+from lockflight.workflow.helm.run import Failure, PlannedRun, succeeded, with_causes
+from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.runtime.status import truncate
 
 LOG_LIMIT: Final = 4096
@@ -76,8 +77,9 @@ async def _run_until_passed(run: PlannedRun, check: Verification) -> tuple[bool,
 
 async def _run_check(run: PlannedRun, check: Verification, attempt: int) -> tuple[bool, str, str]:
     """Run a verification once. Returns whether it passed, a message, and its log."""
+    subject = f"verification {check.name}"
     if check.helm_test is not None:
-        return await _run_helm_tests(run, parse_duration(check.helm_test.timeout))
+        return await _run_helm_tests(run, parse_duration(check.helm_test.timeout), subject)
     if check.job is None:
         return False, f"verification {check.name} has neither helmTest nor job", ""
     name = f"lockflight-{check.name[:30]}-{run.promotion.metadata.uid[:8]}"
@@ -85,23 +87,25 @@ async def _run_check(run: PlannedRun, check: Verification, attempt: int) -> tupl
     timeout = parse_duration(check.job.timeout)
     try:
         await run.deps.target.run_job(run.namespace, name, check.job.template.dump(), timeout)
-        job = await _job_result_unless_aborted(run, name, timeout)
+        awaited = Awaited(run.namespace, action="test", refs=[Ref("batch/v1", "Job", name)])
+        job = await with_causes(run, awaited, _job_result_unless_aborted(run, name, timeout), subject)
     except (UnreachableError, NotLeaderError):
         # Not the fault of the release: the execution is resumed.
         raise
     except PortError as problem:
         return False, f"Job {name} could not be run by {deployer_user(run.namespace)}: {problem}", ""
-    return job.succeeded, job.message, job.log
+    return succeeded(job), job.message, job.log
 
 
-async def _run_helm_tests(run: PlannedRun, timeout: timedelta) -> tuple[bool, str, str]:
+async def _run_helm_tests(run: PlannedRun, timeout: timedelta, subject: str) -> tuple[bool, str, str]:
     logs: list[str] = []
     for component in run.planned.plan.components:
         if run.running.aborted.is_set():
             return False, run.running.abort_message, ""
         run.running.helm_release = (run.namespace, component.helm_release)
         try:
-            result = await run.deps.helm.test(run.namespace, component.helm_release, timeout)
+            tests = run.deps.helm.test(run.namespace, component.helm_release, timeout)
+            result = await with_causes(run, Awaited(run.namespace, component.helm_release, "test"), tests, subject)
         finally:
             run.running.helm_release = None
         logs += [f"= {component.helm_release}\n{result.log}"] if result.log else []
@@ -110,12 +114,17 @@ async def _run_helm_tests(run: PlannedRun, timeout: timedelta) -> tuple[bool, st
     return True, "", "\n".join(logs)
 
 
-async def _job_result_unless_aborted(run: PlannedRun, name: str, timeout: timedelta) -> JobResult:
+async def _job_result_unless_aborted(run: PlannedRun, name: str, timeout: timedelta) -> HelmResult:
     job = asyncio.ensure_future(run.deps.target.job_result(run.namespace, name, timeout))
     abort = asyncio.ensure_future(run.running.aborted.wait())
     try:
         await asyncio.wait({job, abort}, return_when=asyncio.FIRST_COMPLETED)
-        return job.result() if job.done() else JobResult(succeeded=False, message=run.running.abort_message)
+        if not job.done():
+            return HelmResult(HelmOutcome.CANCELED, run.running.abort_message)
+        ended = job.result()
+        return HelmResult(
+            HelmOutcome.SUCCEEDED if ended.succeeded else HelmOutcome.FAILED, ended.message, log=ended.log
+        )
     finally:
         job.cancel()
         abort.cancel()
