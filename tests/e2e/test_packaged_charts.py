@@ -33,6 +33,7 @@ def test_a_chart_goes_to_production_and_back_after_another_has_failed(
     (chart / "templates" / "webhook.yaml").write_text(SERVED_BY_PODS)
     subprocess.run([default_tools() / "helm", "package", chart, "-d", tmp_path], check=True, capture_output=True)
     (tmp_path / "passwords.values.yaml").write_text("migrate: true")
+    (tmp_path / "passwords.environments.yaml").write_text("production: {namespace: vault, values: {migrate: false}}")
     (tmp_path / "broken-1.0.0.tgz").write_text("<html>Not found</html>")
 
     assert main([str(tmp_path), "--patience", str(int(MAX_WAIT))]) == 1
@@ -41,7 +42,7 @@ def test_a_chart_goes_to_production_and_back_after_another_has_failed(
     assert broken.startswith("FAILED broken-1.0.0 ")
     assert "read: not a packaged chart" in broken
     assert passwords.startswith("ok     passwords-1.0.0 "), passwords
-    assert passwords.endswith("1 of 1 secret values kept; with passwords.values.yaml")
+    assert passwords.endswith("1 of 1 secret values kept; with passwords.values.yaml; with passwords.environments.yaml")
     assert total.startswith("1 of 2 charts passed")
 
 

@@ -30,7 +30,7 @@ def try_chart(archive: Path, patience: int) -> Result:
     folder = Path(tempfile.mkdtemp(prefix="lockflight-chart-"))
     try:
         chart = PackagedChart.read(archive)
-        notes += [f"with {chart.values.name}"] if chart.values else []
+        notes += [f"with {file.name}" for file in (chart.values, chart.environments) if file]
         step = "clusters"
         with clusters_for(chart, folder) as clusters:
             journey = Journey(chart, clusters, folder, patience)

@@ -1,19 +1,31 @@
 """A packaged chart that is to be tried."""
 
 import gzip
+import json
 import re
 import tarfile
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import yaml
 
 _VERSION = re.compile(r"(v?\d+)(?:\.(\d+))?(?:\.(\d+))?")
 _MAX_STACK_NAME = 24
+ENVIRONMENTS = ("integration", "production")
 
 
 class StepError(Exception):
     """A step did not have the right result. The message is the cause."""
+
+
+@dataclass(frozen=True)
+class Placement:
+    """Where a chart is installed in one environment, and the values that it has only there."""
+
+    namespace: str
+    values: Mapping[str, Any] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -44,6 +56,29 @@ class PackagedChart:
     @property
     def values_option(self) -> tuple[str, ...]:
         return ("--values", str(self.values)) if self.values else ()
+
+    @property
+    def environments(self) -> Path | None:
+        """The file NAME.environments.yaml next to the archive, if there is one."""
+        path = self.archive.with_name(f"{self.name}.environments.yaml")
+        return path if path.is_file() else None
+
+    def placement(self, environment: str) -> Placement:
+        """Raises StepError if the file with the environments has anything else than their namespaces and values."""
+        try:
+            settings = dict(yaml.safe_load(self.environments.read_text()) or {}) if self.environments else {}
+            if unknown := settings.keys() - set(ENVIRONMENTS):
+                raise ValueError(f"there is no environment {', '.join(map(str, unknown))}")
+            return Placement(**{"namespace": f"{self.stack}-{environment}", **settings.get(environment, {})})
+        except (TypeError, ValueError, yaml.YAMLError) as error:
+            expected = f"namespace and values for {' and '.join(ENVIRONMENTS)}"
+            raise StepError(f"{self.name}.environments.yaml can only have {expected}: {error}") from error
+
+    def helm_options(self, environment: str) -> tuple[str, ...]:
+        """With these, plain Helm renders it as it is in the environment."""
+        placement = self.placement(environment)
+        own = ("--set-json", json.dumps(placement.values)) if placement.values else ()
+        return ("-n", placement.namespace, *self.values_option, *own)
 
     @property
     def stack(self) -> str:

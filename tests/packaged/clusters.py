@@ -16,7 +16,7 @@ from lockflight.devcluster.operator import install, start
 from lockflight.devcluster.targets import install_target, register, write_credentials
 from lockflight.policy.plans.images import DOCKER_HUB, ImageName, images_of, parse_image
 from lockflight.policy.plans.manifests import read_manifest
-from tests.packaged.chart import PackagedChart, StepError
+from tests.packaged.chart import ENVIRONMENTS, PackagedChart, StepError
 
 PRODUCTION_CLUSTER = "prod"
 _PEOPLE = (Person("jo", ("developers",)), Person("alice", ("cab",)))
@@ -67,13 +67,15 @@ def clusters_for(chart: PackagedChart, folder: Path) -> Iterator[Clusters]:
 
 def _images(hub: Cluster, chart: PackagedChart) -> set[ImageName]:
     """The images that plain Helm would deploy, in an installation or an upgrade."""
-    command = ("helm", "template", "app", chart.archive, *chart.values_option)
-    try:
-        manifests = run(hub, "admin", *command)
-    except StepError as error:
-        raise StepError(f"plain Helm cannot render it either: {error}") from error
-    with suppress(StepError):
-        manifests += run(hub, "admin", *command, "--is-upgrade")
+    manifests = ""
+    for environment in ENVIRONMENTS:
+        command = ("helm", "template", "app", chart.archive, *chart.helm_options(environment))
+        try:
+            manifests += run(hub, "admin", *command)
+        except StepError as error:
+            raise StepError(f"plain Helm cannot render it either: {error}") from error
+        with suppress(StepError):
+            manifests += run(hub, "admin", *command, "--is-upgrade")
     names = (parse_image(image) for obj in read_manifest(manifests) for image in images_of(obj))
     return {name for name in names if name is not None}
 

@@ -36,6 +36,7 @@ class Journey:
     def __init__(self, chart: PackagedChart, clusters: Clusters, folder: Path, patience: int) -> None:
         self._chart, self._clusters, self._folder, self._patience = chart, clusters, folder, patience
         self._hub, self._stack = clusters.hub, chart.stack
+        self._namespace = chart.placement("production").namespace
         self._installed: Secrets = {}
         self._renewed: set[tuple[str, str]] = set()
         self.notes: list[str] = []
@@ -54,8 +55,10 @@ class Journey:
         init = ("lockflight", "stack", "init", self._stack, "--group-prefix", "", "--values")
         values = yaml.safe_load(run(self._hub, "admin", *init))
         for environment in values["environments"]:
-            environment["spec"]["timeout"] = f"{self._patience}s"
-        values["environments"][-1]["spec"]["target"] = {"cluster": PRODUCTION_CLUSTER}
+            placement = self._chart.placement(environment["name"])
+            environment["spec"] |= {"timeout": f"{self._patience}s", "target": {"namespace": placement.namespace}}
+            environment["spec"] |= {"values": placement.values} if placement.values else {}
+        values["environments"][-1]["spec"]["target"]["cluster"] = PRODUCTION_CLUSTER
         stack.write_text(yaml.safe_dump(values))
         command = ("lockflight", "stack", "rights", self._chart.archive, "--stack-values", stack)
         rights.write_text(run(self._hub, "admin", *command, *self._chart.values_option))
@@ -102,8 +105,9 @@ class Journey:
         gate = next(gate for gate in self._expect_success(name)["gates"] if gate["name"] == "Drift")
         if gate["outcome"] != Outcome.PASSED or gate.get("reason") == reasons.BACK_OUT:
             raise StepError(f"drift after the upgrade: {gate['message']}")
-        namespace = f"{self._stack}-production"
-        (release,) = json.loads(run(self._clusters.production, "admin", "helm", "list", "-n", namespace, "-o", "json"))
+        (release,) = json.loads(
+            run(self._clusters.production, "admin", "helm", "list", "-n", self._namespace, "-o", "json")
+        )
         if (release["chart"], release["status"]) != (f"{self._chart.name}-{self._chart.version}", "deployed"):
             raise StepError(f"Helm has {release['chart']} as {release['status']}")
         restored = self._secrets()
@@ -159,12 +163,18 @@ class Journey:
         return str(json.loads(lines[-1])["exception"]).splitlines()[-1] if lines else "it has no status"
 
     def _secrets(self) -> Secrets:
-        return _secrets(self._clusters.production, f"{self._stack}-production")
+        return _secrets(self._clusters.production, self._namespace)
 
     def _renewed_by_plain_helm(self) -> set[tuple[str, str]]:
         """The secret values that plain Helm changes in an upgrade. In this dry run, ``lookup`` sees the cluster."""
-        command = ("helm", "upgrade", f"{self._stack}-app", self._chart.archive, "-n", f"{self._stack}-production")
-        options = ("--dry-run=server", "--disable-openapi-validation", "-o", "json", *self._chart.values_option)
+        command = ("helm", "upgrade", f"{self._stack}-app", self._chart.archive)
+        options = (
+            "--dry-run=server",
+            "--disable-openapi-validation",
+            "-o",
+            "json",
+            *self._chart.helm_options("production"),
+        )
         release = json.loads(run(self._clusters.production, "admin", *command, *options))
         manifests = [release["manifest"], *(hook["manifest"] for hook in release.get("hooks") or ())]
         rendered = _data(
