@@ -205,14 +205,18 @@ async def test_a_move_is_shown_as_one(production: FakeWorld) -> None:
     assert plan["removals"] == [{"object": "Deployment/payments-files", "effect": "RemovedByRollback"}]
 
 
-async def test_no_standard_change_covers_it(fake: FakeWorld) -> None:
+@pytest.mark.parametrize(
+    ("named", "words"),
+    [(UPLOADS, "deletes data: PersistentVolumeClaim uploads"), (["Secret/old"], "may delete data: Secret old")],
+)
+async def test_no_standard_change_covers_it(fake: FakeWorld, named: list[str], words: str) -> None:
     fake.helm._render = lambda job: _chart(
-        replace(job, values={"objects": UPLOADS * (job.values["greeting"] == "1.0.0")})
+        replace(job, values={"objects": UPLOADS * (job.values["greeting"] == "1.0.0" or named != UPLOADS)})
     )
     await stack(fake, pattern=PATTERN | {"kinds": ["Deployment", "PersistentVolumeClaim"], "maxRisk": "High"})
-    release = await fake.release("1.0.1", deleteData=UPLOADS)
+    release = await fake.release("1.0.1", deleteData=named)
     await fake.change("chg-2", release, "HelmRollback", type="Standard", standardChangeRef={"name": "patch"})
     promotion = await fake.promote(release, "production")
     await fake.settle()
     gate = next(g for g in (await fake.status("Promotion", promotion))["gates"] if g["name"] == "StandardPattern")
-    assert "does not cover a release that deletes data: PersistentVolumeClaim uploads:" in gate["message"]
+    assert f"does not cover a release that {words}:" in gate["message"]

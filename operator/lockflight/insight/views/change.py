@@ -362,7 +362,8 @@ def removed_notes(row: EnvironmentDiff) -> list[str]:
 def drift_note(row: EnvironmentDiff) -> str:
     """What somebody has changed there by hand; empty if nothing."""
     lines = [line for drift in row.drift for line in drift_lines(drift)]
-    return f"What runs there now was changed by hand: {'; '.join(lines)}" if lines else ""
+    consequence = "A deployment resets such fields, and removes those that were added."
+    return f"What runs there now was changed by hand: {'; '.join(lines)}. {consequence}" if lines else ""
 
 
 def field_headers(row: EnvironmentDiff) -> tuple[str, ...]:

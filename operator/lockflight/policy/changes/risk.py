@@ -12,10 +12,10 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest,
 from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseSpec
-from lockflight.api.removals import Removal
+from lockflight.api.removals import Effect, Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.analysis.watch import failed_watch
-from lockflight.policy.changes.removals import deleted_data
+from lockflight.policy.changes.removals import deleted_data, describe_removals
 from lockflight.policy.plans.difference import (
     PlanDifference,
     VersionStep,
@@ -84,7 +84,7 @@ class Risk:
     unhealthy: bool = False
     """Whether the release has failed a watch period there, so that people have to decide about it."""
     deleted_data: str = ""
-    """The data that it deletes, as text. People have to decide about that, too."""
+    """The data that it deletes or may delete, as text. People have to decide about that, too."""
 
 
 def compute_risk(facts: Facts) -> Risk:
@@ -108,7 +108,8 @@ def compute_risk(facts: Facts) -> Risk:
     if deleted := deleted_data(facts.removals):
         level = RiskLevel.HIGH
         reasons.insert(0, f"High: {deleted}")
-    return Risk(level, tuple(reasons), facts.unhealthy, deleted)
+    permitted = (f"{topic}: {names}" for topic, names in describe_removals(facts.removals, (Effect.ALLOWED,), 5))
+    return Risk(level, tuple(reasons), facts.unhealthy, deleted or next(permitted, ""))
 
 
 def declared_risk(risk: DeclaredRisk | None) -> RiskLevel | None:

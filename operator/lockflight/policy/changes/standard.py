@@ -98,7 +98,7 @@ class PatternTarget:
     unhealthy: bool = False
     """Whether the release has failed a watch period there."""
     deleted_data: str = ""
-    """The data that it deletes, as text."""
+    """The data that it deletes or may delete, as text."""
 
 
 def check_pattern(
