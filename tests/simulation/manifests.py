@@ -101,6 +101,10 @@ def release(application: str, chart: dict[str, Any], facts: Release) -> dict[str
         "components": components,
         "evidence": [] if facts.flaw == "evidence" else [{"type": SCAN, "result": "Passed"}],
     }
+    if facts.has_claim:
+        components[0]["values"] = components[0]["values"] | {"claim": True}
+    if facts.may_delete_claim:
+        spec["deleteData"] = [f"PersistentVolumeClaim/{application}-app"]
     if facts.flaw == "data":
         components[-1]["data"] = [{"name": "customers", "class": "Anonymized"}]
     elif facts.flaw == "requires":

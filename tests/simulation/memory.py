@@ -76,10 +76,11 @@ class _Unmeasured:
 
 
 def _render(job: HelmJob) -> Rendered:
-    """A Deployment that tells its version, and whether it can be applied."""
+    """A Deployment that tells its version, and whether it can be applied. Some releases have a claim, too."""
     (deployment,) = rendering(job).objects
     deployment["metadata"]["annotations"] |= {"version": job.values["greeting"], "fails": str("failHook" in job.values)}
-    return Rendered((deployment,))
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": job.helm_release}, "spec": {}}
+    return Rendered((deployment, claim) if "claim" in job.values else (deployment,))
 
 
 class _World(FakeWorld):
@@ -165,7 +166,7 @@ class MemoryStage(Stage):
         }
 
     async def runs(self, place: Place) -> dict[str, str]:
-        live = self._live(self.address(place))
+        live = {ref: obj for ref, obj in self._live(self.address(place)).items() if ref.kind == "Deployment"}
         return {self.without_stack(ref.name): obj["metadata"]["annotations"]["version"] for ref, obj in live.items()}
 
     async def _apply_by_tool(self, address: str, name: str, deployment: Manifest) -> bool:

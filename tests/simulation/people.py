@@ -89,14 +89,22 @@ class People:
     # Releases
 
     async def release(
-        self, version: str, components: tuple[str, ...] = ("app",), irreversible: tuple[str, ...] = (), flaw: str = ""
+        self,
+        version: str,
+        components: tuple[str, ...] = ("app",),
+        irreversible: tuple[str, ...] = (),
+        flaw: str = "",
+        claim: str = "",
     ) -> str | None:
+        """``claim``: it ``has`` one, or it ``may delete`` the one of an earlier release."""
         if version in self.model.releases:
             return None
         irreversible = tuple(name for name in irreversible if name in components)
         facts = Release(version, components, irreversible, flaw, has_evidence=flaw != "evidence")
+        facts.has_claim, facts.may_delete_claim = claim == "has", claim == "may delete"
         await self._create_release(facts)
         parts = ", ".join(f"{name} (irreversible)" if name in irreversible else name for name in components)
+        parts += f"; it {claim} a claim" if claim else ""
         return f"CI releases {version} with {parts}" + (f"; it {_FLAWS[flaw]}" if flaw else "")
 
     async def _create_release(self, facts: Release) -> None:

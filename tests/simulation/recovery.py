@@ -72,7 +72,8 @@ class Actions(Events):
 
     async def _release_again(self) -> None:
         version, change, promotion = "9.0.0", "chg-last", "last"
-        await self._do(self.release(version, ("app", "web")))
+        claim = "may delete" if any(each.has_claim for each in self.model.releases.values()) else ""
+        await self._do(self.release(version, ("app", "web"), claim=claim))
         if self.model.rules.uat:
             await self._do(self.promote("last-uat", version, environment=UAT))
             await self.wait(3)

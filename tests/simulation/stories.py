@@ -385,6 +385,15 @@ class _Author:
             self.prepare(self.pick("Normal", "Normal", "Emergency"), {"flaw": flaw})
             self.promote()
 
+    def dropped_claim(self) -> None:
+        self.prepare(release={"claim": "has"})
+        self.go()
+        if self.chance(0.3):
+            self.back_out()
+        for claim in ("", "may delete"):
+            self.prepare(self.kind(), {"claim": claim})
+            self.go()
+
     def closed_gate(self, what: str) -> None:
         self.prepare()
         if what == "drift":
@@ -702,6 +711,7 @@ THEMES = (
     _theme(_Author.recreated_change, standard_changes=True),
     _theme(_Author.reviewed_too_early),
     _theme(_Author.edited_rules, "soak_metrics", uat=True, soak=True),
+    _theme(_Author.dropped_claim, deployer="Helm"),
 )
 _SEQUELS = (
     *(_Author.ship,) * 4,

@@ -86,13 +86,16 @@ class Witness:
         targets.entered(model, promotion, phase, now)
 
     def _shown_as_removed(self, promotion: facts.Promotion) -> frozenset[str] | None:
-        """The components that approvers saw as removed; None if nobody was asked about this plan."""
+        """The components, and the claim, that approvers saw as removed; None if nobody was asked about this plan."""
         change = promotion.change
         if change is None or change.version != promotion.version:
             return None
         plans = self.stage.status("ChangeRequest", change.name).get("plans", ())
         removed = (each["object"] for plan in plans for each in plan.get("changes", ()) if each["how"] == "Removed")
-        return frozenset(name.rpartition("-")[2].rstrip(")") for name in removed)
+        removed = (name for name in removed if "Deployment " in name)
+        effects = {each["effect"] for plan in plans for each in plan.get("removals", ())}
+        data = ["claim"] if effects & {"Deleted", "Allowed"} else []
+        return frozenset((*data, *(name.rpartition("-")[2].rstrip(")") for name in removed)))
 
     @asynccontextmanager
     async def action(self, address: str, helm_release: str, version: str | None) -> AsyncIterator[Attempt]:

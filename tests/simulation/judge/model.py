@@ -110,6 +110,9 @@ class Release:
     sign_off: str = ""
     sign_off_at: int = 0
     runs_in_uat: list[Run] = field(default_factory=list)
+    has_claim: bool = False
+    """Whether its component app has a volume claim."""
+    may_delete_claim: bool = False
 
 
 @dataclass(eq=False)

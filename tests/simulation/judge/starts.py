@@ -59,6 +59,9 @@ def started(
     elif change is not None:
         skipped = [gate for gate, _ in _unmet(model, promotion, place, now) if _may_skip(model, promotion, gate)]
         model.debts += [(change, gate) for gate in skipped]
+    if shown_as_removed is not None and _deletes_claim(model, promotion, place):
+        message = f"{promotion.name} deletes the claim in {place}, which its approvers did not read"
+        model.expect(14, "data that approvers saw deleted", "claim" in shown_as_removed, message)
     approvals = {(each.person, each.role) for each in standing}
     promotion.starts[place] = Start(model.moment(), now, model.rules, approvals, shown_as_removed, back_out)
     promotion.starts[place].replaces = model.targets[place].last_verified
@@ -102,8 +105,23 @@ def objections(model: Model, promotion: Promotion, place: Place, now: datetime) 
     if promotion.action == "Rollback":
         yield from _no_way_back(model, promotion, place)
     elif promotion.action == "Deploy":
+        yield from _lost_data(model, promotion, change, place)
         yield from _false_rollback_plan(model, promotion, change, place)
         yield from _earlier_clusters(model, promotion, change, place, now)
+
+
+def _deletes_claim(model: Model, promotion: Promotion, place: Place) -> bool:
+    running, release = model.releases.get(model.targets[place].runs.get("app", "")), model.releases[promotion.version]
+    return promotion.action == "Deploy" and running is not None and running.has_claim and not release.has_claim
+
+
+def _lost_data(model: Model, promotion: Promotion, change: Change, place: Place) -> Iterator[Objection]:
+    if not _deletes_claim(model, promotion, place):
+        return
+    if not model.releases[promotion.version].may_delete_claim:
+        yield Objection(14, "data", "it deletes a claim that the release does not name")
+    if change.type == "Standard":
+        yield Objection(14, "data under a standard change", "nobody has decided that the claim may be deleted")
 
 
 # Approvals
