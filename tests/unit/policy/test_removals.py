@@ -36,7 +36,8 @@ def _database(replicas: int | None = 3, template: str = "data", start: int = 0, 
 
 
 def _hook(obj: Json, events: str = "pre-install,pre-upgrade", policy: str = "") -> Json:
-    return _with(obj, annotations={"helm.sh/hook": events, "helm.sh/hook-delete-policy": policy})
+    annotations = {"helm.sh/hook": events, "helm.sh/hook-delete-policy": policy}
+    return _with(obj, annotations=obj["metadata"]["annotations"] | annotations)
 
 
 def _owned(obj: Json, owner: Json) -> Json:
@@ -183,6 +184,7 @@ def test_a_rollback_that_scales_down_is_announced_and_not_stopped() -> None:
         (_hook(CLAIM, policy="hook-failed"), False),
         (_hook(CLAIM, policy="hook-succeeded,before-hook-creation"), False),
         (_hook(CLAIM, events="pre-install"), False),
+        (_hook(_with(CLAIM, annotations=KEEP)), False),
         (_hook(CRD), False),
         (_hook(SECRET), False),
     ],

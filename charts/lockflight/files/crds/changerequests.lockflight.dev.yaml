@@ -1752,10 +1752,10 @@ spec:
                           effect:
                             description: 'Deleted: its data is deleted. NotAllowed:
                               it would be, so the promotion does not start. Allowed:
-                              spec.deleteData of the release names it, but nothing
-                              would be deleted now. Kept: its data stays in the cluster.
-                              Removed: it holds no data. With ByRollback: the same,
-                              if the release is rolled back.'
+                              spec.deleteData of the release names it, but it is not
+                              in what runs. Kept: its data stays in the cluster. Removed:
+                              it holds no data. With ByRollback: the same, if the
+                              release is rolled back.'
                             enum:
                             - NotAllowed
                             - Deleted

@@ -53,9 +53,9 @@ def removal_notes(removals: Collection[Removal] | None) -> Iterator[str]:
 
 
 def deleted_data(removals: Iterable[Removal]) -> str:
-    """Such as "deletes data: PersistentVolumeClaim uploads"; empty if the promotion deletes none."""
-    names = join_names((str(each) for each in removals if each.deletes_data), _MAX_NAMED)
-    return f"{_DELETES}: {names}" if names else ""
+    """Such as "deletes data: PersistentVolumeClaim uploads"; empty if the promotion neither does nor may."""
+    topics = describe_removals(removals, LOSSES - {Effect.DELETED_BY_ROLLBACK}, _MAX_NAMED)
+    return "; ".join(f"{topic}: {names}" for topic, names in topics)
 
 
 def describe_refusal(removals: Iterable[Removal] | None) -> str:

@@ -12,10 +12,10 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest,
 from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseSpec
-from lockflight.api.removals import Effect, Removal
+from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.analysis.watch import failed_watch
-from lockflight.policy.changes.removals import deleted_data, describe_removals
+from lockflight.policy.changes.removals import deleted_data
 from lockflight.policy.plans.difference import (
     PlanDifference,
     VersionStep,
@@ -108,8 +108,7 @@ def compute_risk(facts: Facts) -> Risk:
     if deleted := deleted_data(facts.removals):
         level = RiskLevel.HIGH
         reasons.insert(0, f"High: {deleted}")
-    permitted = (f"{topic}: {names}" for topic, names in describe_removals(facts.removals, (Effect.ALLOWED,), 5))
-    return Risk(level, tuple(reasons), facts.unhealthy, deleted or next(permitted, ""))
+    return Risk(level, tuple(reasons), facts.unhealthy, deleted)
 
 
 def declared_risk(risk: DeclaredRisk | None) -> RiskLevel | None:

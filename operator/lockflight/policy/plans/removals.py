@@ -76,6 +76,8 @@ class Transition:
     planned: Sequence[ToApply]
     allowed: Collection[str]
     """The objects whose data may be deleted."""
+    has_engine: bool = True
+    """Whether the Helm engine applies it. Unlike the helm program, it can keep a hook."""
 
     @cached_property
     def suspects(self) -> tuple[Manifest, ...]:
@@ -187,10 +189,11 @@ class Transition:
         # What a hook deletes once it has succeeded is only there because an earlier run failed.
         if current is None or (is_hook(current) and _AFTER in _delete_policies(current)):
             return None
-        data = self._data_in(hook, current, live)
-        if data is None:
+        name, data = object_name(hook, self.target), self._data_in(hook, current, live)
+        can_be_kept = self.has_engine and hook.get("kind") in KINDS_WITH_DATA and name not in self.allowed
+        if data is None or (can_be_kept and _asks_to_keep(hook)):
             return None
-        return self._deletion(object_name(hook, self.target), f"a hook that Helm deletes{data and f'; {data}'}")
+        return self._deletion(name, f"a hook that Helm deletes{data and f'; {data}'}")
 
     def _of_stateful_set(self, old: Manifest, new: Manifest, live: LiveData) -> Iterator[Removal]:
         name, current = object_name(new, self.target), self._live(new, live)

@@ -41,7 +41,8 @@ async def find_removals(
     try:
         running = await _read_records(deps, release, target, in_place)
         to_apply = await asyncio.to_thread(_to_apply, planned, revisions)
-        transition = Transition(target, action, running, to_apply, allowed_deletions(release, action))
+        allowed = allowed_deletions(release, action)
+        transition = Transition(target, action, running, to_apply, allowed, has_engine=not deps.options.helm_program)
         removals = transition.removals(await _read_live(deps, transition))
     except PortError as error:
         message = f"it is not known whether the release deletes data in {target}: {error}"
