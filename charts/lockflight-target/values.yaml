@@ -79,6 +79,9 @@ proxy:
 # More environment variables: [{name: …, value: …}]
 extraEnv: []
 
+# For all pods.
+podAnnotations: {}
+podLabels: {}
 nodeSelector: {}
 tolerations: []
 affinity: {}

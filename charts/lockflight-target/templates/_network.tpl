@@ -64,11 +64,38 @@
 {{- end }}
 {{- end }}
 
-{{/* networkPolicy.egressPorts and the proxy's port, as JSON. */}}
-{{- define "lockflight.network.egressPorts" -}}
-{{- $ports := .Values.networkPolicy.egressPorts | toStrings }}
-{{- with include "lockflight.network.proxy" . }}
-{{- $ports = regexFind ":[0-9]+$" . | trimPrefix ":" | default (ternary "443" "80" (hasPrefix "https" .)) | append $ports }}
+{{/*
+The egress rules of a NetworkPolicy: DNS, networkPolicy.egressPorts, and the port of every address in the values to which
+that pod connects. dict root, pod (operator, web, connector, or webhook).
+*/}}
+{{- define "lockflight.network.egress" -}}
+{{- $values := .root.Values }}
+{{- $urls := list }}
+{{- if ne .pod "webhook" }}
+{{- $urls = append $urls (include "lockflight.network.proxy" .root) }}
+{{- range $values.extraEnv }}
+{{- if regexMatch `^https?://` .value }}{{ $urls = append $urls .value }}
+{{- else if and .value (has .name (list "HTTPS_PROXY" "HTTP_PROXY")) }}{{ $urls = append $urls (print "http://" .value) }}{{ end }}
 {{- end }}
-{{- $ports | uniq | toJson }}
+{{- end }}
+{{- if and (eq .pod "web") (eq $values.web.login "OIDC") }}{{ $urls = append $urls $values.web.oidc.issuer }}{{ end }}
+{{- if eq .pod "operator" }}
+{{- if eq $values.archive.kind "S3" }}{{ $urls = append $urls $values.archive.s3.endpoint }}{{ end }}
+{{- range $values.metricsServers }}{{ $urls = append $urls .url }}{{ end }}
+{{- range $values.settings.plainHttpRegistries }}{{ $urls = append $urls (print "http://" .) }}{{ end }}
+{{- range $values.settings.imageMirrors }}{{ $urls = append $urls (print "https://" .) }}{{ end }}
+{{- range $values.registryCredentials.workloadIdentity }}{{ $urls = append $urls (print "https://" .host) }}{{ end }}
+{{- end }}
+{{- $ports := $values.networkPolicy.egressPorts | toStrings }}
+{{- range compact $urls }}
+{{- $usual := ternary "443" "80" (hasPrefix "https" .) }}
+{{- $port := regexFind `^https?://[^/?#]*` . | regexFind `:[0-9]+$` | trimPrefix ":" | default $usual | atoi }}
+{{- if and (ge $port 1) (le $port 65535) }}{{ $ports = append $ports (toString $port) }}{{ end }}
+{{- end -}}
+- ports:
+  {{- include "lockflight.dnsPorts" .root | nindent 2 }}
+- ports:
+  {{- range uniq $ports }}
+  - {port: {{ . }}, protocol: TCP}
+  {{- end }}
 {{- end }}

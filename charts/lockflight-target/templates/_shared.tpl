@@ -130,6 +130,14 @@ spec:
     namespaceSelector: {{- toYaml .selector | nindent 6 }}
 {{- end }}
 
+{{/* The metadata of a pod: dict root, labels, and optionally annotations. Both take precedence over those in the values. */}}
+{{- define "lockflight.podMetadata" -}}
+labels: {{- merge (dict) .labels (.root.Values.podLabels | default dict) | toYaml | nindent 2 }}
+{{- with merge (dict) (.annotations | default dict) (.root.Values.podAnnotations | default dict) }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
 {{/* Scheduling of a pod, and its priority. */}}
 {{- define "lockflight.scheduling" -}}
 {{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}

@@ -12,7 +12,7 @@ spec:
     matchLabels: {{- include "lockflight.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "lockflight.selector" . | nindent 8 }}
+      {{- include "lockflight.podMetadata" (dict "root" $ "labels" (include "lockflight.selector" . | fromYaml)) | nindent 6 }}
     spec:
       serviceAccountName: {{ .Values.serviceAccount.name }}
       automountServiceAccountToken: true

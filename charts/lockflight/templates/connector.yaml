@@ -23,7 +23,7 @@ spec:
     matchLabels: {{- $selector | nindent 6 }}
   template:
     metadata:
-      labels: {{- $selector | nindent 8 }}
+      {{- include "lockflight.podMetadata" (dict "root" $ "labels" (fromYaml $selector)) | nindent 6 }}
     spec:
       serviceAccountName: lockflight-connector
       automountServiceAccountToken: true
@@ -114,12 +114,7 @@ spec:
     from: {{- toYaml . | nindent 4 }}
     {{- end }}
   egress:
-  - ports:
-    {{- include "lockflight.dnsPorts" $ | nindent 4 }}
-  - ports:
-    {{- range include "lockflight.network.egressPorts" $ | fromJsonArray }}
-    - {port: {{ . }}, protocol: TCP}
-    {{- end }}
+  {{- include "lockflight.network.egress" (dict "root" $ "pod" "connector") | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -16,16 +16,7 @@ spec:
     from: {{- toYaml . | nindent 4 }}
     {{- end }}
   egress:
-  - ports:
-    {{- include "lockflight.dnsPorts" $ | nindent 4 }}
-  - ports:
-    {{- range include "lockflight.network.egressPorts" . | fromJsonArray }}
-    - {port: {{ . }}, protocol: TCP}
-    {{- end }}
-    {{- range .Values.metricsServers }}
-    {{- $url := urlParse .url }}
-    - {port: {{ regexFind ":[0-9]+$" $url.host | trimPrefix ":" | default (ternary "443" "80" (eq $url.scheme "https")) }}, protocol: TCP}
-    {{- end }}
+  {{- include "lockflight.network.egress" (dict "root" $ "pod" "operator") | nindent 2 }}
   {{- $clouds := include "lockflight.clouds" . | fromJsonArray }}
   {{- if and (has "AWS" $clouds) (not (hasKey (.Values.serviceAccount.annotations | default dict) "eks.amazonaws.com/role-arn")) }}
   # The agent of EKS Pod Identity.

@@ -48,7 +48,7 @@ spec:
     matchLabels: {{- include "lockflight.web.selector" $ | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "lockflight.web.selector" $ | nindent 8 }}
+      {{- include "lockflight.podMetadata" (dict "root" $ "labels" (include "lockflight.web.selector" $ | fromYaml)) | nindent 6 }}
     spec:
       serviceAccountName: lockflight-web
       automountServiceAccountToken: true
@@ -161,12 +161,7 @@ spec:
     from: {{- toYaml . | nindent 4 }}
     {{- end }}
   egress:
-  - ports:
-    {{- include "lockflight.dnsPorts" $ | nindent 4 }}
-  - ports:
-    {{- range include "lockflight.network.egressPorts" $ | fromJsonArray }}
-    - {port: {{ . }}, protocol: TCP}
-    {{- end }}
+  {{- include "lockflight.network.egress" (dict "root" $ "pod" "web") | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -112,7 +112,7 @@ spec:
     matchLabels: {{- toYaml $selector | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (dict) $selector (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- include "lockflight.podMetadata" (dict "root" $ "labels" $selector) | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: true
@@ -215,12 +215,7 @@ spec:
   - ports:
     - {port: https, protocol: TCP}
   egress:
-  - ports:
-    {{- include "lockflight.dnsPorts" . | nindent 4 }}
-  - ports:
-    {{- range .Values.networkPolicy.egressPorts }}
-    - {port: {{ . }}, protocol: TCP}
-    {{- end }}
+  {{- include "lockflight.network.egress" (dict "root" $ "pod" "webhook") | nindent 2 }}
 {{- end }}
 {{- with $issuer }}
 ---
