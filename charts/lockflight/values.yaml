@@ -76,12 +76,14 @@ secretsDigest:
   # A Secret with at least 32 random bytes in the key `key`. With it, plans contain keyed digests of secret values, so that
   # approvers see when one was changed. Empty: Helm creates the Secret. Argo CD and other tools that render the chart
   # without the cluster cannot do that: create one yourself. Without it, plans with secret values outside of Secrets need
-  # new approvals after each restart of the operator.
+  # new approvals after each restart of the operator. Without checkpoints.secretName, it also signs the backups.
   secretName: ""
+  # For a restore: the key that Helm had generated for the lost hub (--set-file secretsDigest.key=lockflight.key).
+  key: ""
 
 archive:
-  # Where audit records are copied to: Directory (a volume), S3, or None. With None, all of them stay in the cluster. See
-  # docs/audit.md for what the archive needs.
+  # Where backups and audit records go: Directory (a volume), S3, or None. With None, nothing is backed up, and all records
+  # stay in the cluster. See docs/audit.md for what the archive needs.
   kind: None
   directory:
     # A PersistentVolumeClaim in the operator's namespace; its file system needs hard links.
@@ -103,13 +105,17 @@ archive:
   # Interval in seconds at which new records are archived.
   seconds: 60
 
+backups:
+  # Interval at which the operator puts a backup into the archive; 0: only on `lockflight backup`. See docs/backup.md.
+  seconds: 3600
+
 retention:
   # Days until finished promotions and changes are deleted; 0: never. See docs/audit.md.
   objectDays: 90
 
 checkpoints:
   # A Secret with the keys url, to which signed checkpoints of the audit trail are posted, and key, an Ed25519 private key
-  # in PEM format.
+  # in PEM format, which also signs the backups. Without url, it only does that.
   secretName: ""
   # Seconds until new records are included in a checkpoint. Without new records, one is posted every hour.
   seconds: 60
@@ -224,7 +230,8 @@ networkPolicy:
   enabled: true
   # Who may connect to the operator, for health and metrics (NetworkPolicyPeer list). Empty: everybody in the cluster.
   ingressFrom: []
-  # TCP ports that the operator may connect to: those of API servers, registries, and mail servers.
+  # TCP ports that the pods may connect to, besides those of the addresses in these values: those of API servers,
+  # registries, mail servers, and other addresses in objects and Secrets.
   egressPorts: [443, 6443]
 
 serviceMonitor:
@@ -297,10 +304,9 @@ resources:
 # Gives Helm enough time to record a canceled action as failed.
 terminationGracePeriodSeconds: 60
 
+# For all pods.
 podAnnotations: {}
 podLabels: {}
-
-# For the operator and the web pages.
 nodeSelector: {}
 tolerations: []
 affinity: {}

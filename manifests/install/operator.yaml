@@ -1075,8 +1075,8 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: lockflight
         app.kubernetes.io/instance: lockflight
+        app.kubernetes.io/name: lockflight
     spec:
       serviceAccountName: lockflight
       automountServiceAccountToken: true

@@ -1,6 +1,7 @@
 """Connects all parts: the only module that knows which adapter implements which port."""
 
 import asyncio
+import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
@@ -42,6 +43,10 @@ from lockflight.handlers.controller import Enqueuer, reconcile, urgency
 from lockflight.handlers.health import Http, Vitals
 from lockflight.handlers.kopf_runtime import Watches
 from lockflight.handlers.watch import Intake, Resync
+from lockflight.policy.analysis.servers import describe_servers
+from lockflight.policy.backup.format import DIGEST_KEY
+from lockflight.policy.backup.schedule import Schedule
+from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.persons import Persons
 from lockflight.ports.audit import Archive
 from lockflight.ports.operator import Clock, Metrics, Severity
@@ -236,7 +241,15 @@ async def operator(
             lists, queue, store, metrics, longest_silence=timedelta(seconds=3 * settings.resync_seconds + 60)
         )
         archiver = Archiver(deps, trail, archive, _retention(settings)) if archive else None
-        key = CheckpointKey(settings.checkpoint_key_file) if settings.checkpoint_key_file else None
+        backups = BackupOrders(
+            deps,
+            KubeManifests(client),
+            archiver,
+            _backup_key(settings, deps.options.secrets_key),
+            settings.restoring,
+            Schedule(timedelta(seconds=settings.backup_seconds)),
+            partial(_chart_values, settings, deps.options.secrets_key),
+        )
         yield Operator(
             settings=settings,
             clock=machine,
@@ -258,11 +271,11 @@ async def operator(
             notifications=partial(keep_delivering, Delivery(deps, trail)),
             record_comparison=partial(keep_comparing_records, RecordComparer(deps, trail)),
             archiving=_archiving(settings, archiver),
-            backups=BackupOrders(deps, KubeManifests(client), archiver, key, settings.restoring),
+            backups=backups,
             http=Http(
                 healthy=vitals.healthy,
                 ready=vitals.ready,
-                exposition=partial(_exposition, vitals, metrics),
+                exposition=partial(_exposition, vitals, backups, metrics),
                 agents=tunnels.accept,
             ),
         )
@@ -323,13 +336,46 @@ async def _do_nothing() -> None:
 
 def _checkpoints(settings: Settings, deps: Deps, trail: AuditTrail) -> Callable[[], Coroutine[None, None, None]]:
     """Raises ValueError and OSError if the URL or the key cannot be used."""
-    if settings.checkpoint_url_file is None or settings.checkpoint_key_file is None:
-        if settings.checkpoint_url_file is not None:
-            msg = "checkpoints must be signed: set LOCKFLIGHT_CHECKPOINT_KEY_FILE"
-            raise ValueError(msg)
+    url = _checkpoint_url(settings)
+    if not url:
+        if settings.checkpoint_key_file is not None:
+            log.info("no checkpoints are posted, because their Secret has no url; its key only signs backups")
         return _do_nothing
-    webhook = SignedWebhook(settings.checkpoint_url_file.read_text().strip(), settings.checkpoint_key_file)
+    if settings.checkpoint_key_file is None:
+        msg = "checkpoints must be signed: set LOCKFLIGHT_CHECKPOINT_KEY_FILE"
+        raise ValueError(msg)
+    webhook = SignedWebhook(url, settings.checkpoint_key_file)
     return partial(keep_posting, CheckpointPoster(deps, trail, webhook), timedelta(seconds=settings.checkpoint_seconds))
+
+
+def _checkpoint_url(settings: Settings) -> str:
+    file = settings.checkpoint_url_file
+    return file.read_text().strip() if file is not None and file.exists() else ""
+
+
+def _backup_key(settings: Settings, secrets_key: bytes) -> CheckpointKey | None:
+    """Raises ValueError and OSError if the key for checkpoints cannot be used."""
+    if settings.checkpoint_key_file is not None:
+        return CheckpointKey(settings.checkpoint_key_file)
+    return CheckpointKey.derived_from(secrets_key) if secrets_key else None
+
+
+def _chart_values(settings: Settings, secrets_key: bytes) -> dict[str, str]:
+    """Fingerprints of the values that a new hub has to get again. Of credentials, only that they exist."""
+    values: dict[str, object] = {
+        DIGEST_KEY: secrets_key.hex(),
+        "identities": settings.identities.model_dump(mode="json", exclude_defaults=True),
+        "metricsServers": describe_servers(settings.metrics_servers),
+        "notifications.hosts": sorted(settings.notification_hosts),
+        "registryCredentials.secretName": bool(os.environ.get("HELM_REGISTRY_CONFIG")),
+        "registryCredentials.workloadIdentity": sorted(each.host for each in settings.registry_identities),
+        "settings.imageMirrors": settings.image_mirrors,
+        "the url in Secret checkpoints.secretName": bool(_checkpoint_url(settings)),
+    }
+    for name in filter(None, (server.secret_name for server in settings.metrics_servers)):
+        # The volume of a missing Secret has only Kubernetes' hidden files.
+        values[f"Secret {name} in metricsServers"] = any((settings.metrics_credentials / name).glob("[!.]*"))
+    return {name: canonical_digest(value) for name, value in values.items() if value}
 
 
 def _archiving(settings: Settings, archiver: Archiver | None) -> Callable[[], Coroutine[None, None, None]]:
@@ -360,6 +406,7 @@ def _failed(metrics: Metrics, key: Key, problem: Exception, pause: timedelta) ->
     metrics.count("reconcile_errors_total", kind=key.kind)
 
 
-def _exposition(vitals: Vitals, metrics: PrometheusMetrics) -> bytes:
+def _exposition(vitals: Vitals, backups: BackupOrders, metrics: PrometheusMetrics) -> bytes:
     vitals.record()
+    backups.report()
     return metrics.exposition()

@@ -133,11 +133,12 @@ class Settings(BaseSettings):
 
     checkpoint_url_file: Path | None = None
     """File with the URL to which signed checkpoints of the audit trail are posted. A file, because the URL may contain
-    a token. None: no checkpoints.
+    a token. None, or no such file: no checkpoints.
     """
 
     checkpoint_key_file: Path | None = None
-    """File with the Ed25519 private key (PEM) that signs checkpoints. Required with a URL."""
+    """File with the Ed25519 private key (PEM) that signs checkpoints and backups. Required with a URL. None: the key
+    for backups is derived from ``secrets_key_file``."""
 
     restoring: bool = False
     """Whether the operator does nothing but restore a backup."""
@@ -170,6 +171,9 @@ class Settings(BaseSettings):
     recorded.
     The digest has a key because a plain digest of a short secret can be guessed.
     """
+
+    backup_seconds: Annotated[int, Field(ge=0, le=604_800)] = 3_600
+    """Interval in seconds for backups, if there is an archive and a key; 0: only on order."""
 
     @field_validator("guard")
     @classmethod

@@ -1,32 +1,38 @@
-"""A hub is lost, or its etcd is restored from a snapshot. Production is in a cluster that survives."""
+"""The commands of docs/backup.md, as they are written: a snapshot of etcd is restored, and then the hub is lost.
+
+Production is in a cluster that survives. Starting a cluster and installing a chart cost most, so it is one story.
+"""
 
 import json
+import os
+import re
+import shlex
 import shutil
-from collections.abc import Iterator
+import signal
+import subprocess
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+import yaml
 
 from lockflight.devcluster.cluster import Cluster
-from lockflight.devcluster.operator import NAMESPACE, install
+from lockflight.devcluster.operator import NAMESPACE, finish_installation
 from lockflight.devcluster.state import Layout
-from lockflight.devcluster.targets import connect, install_target
+from lockflight.devcluster.targets import ACCOUNT, install_target, register
+from lockflight.policy.backup.format import backup_name, latest_backup
 from tests.commands import run_lockflight
+from tests.documents import ROOT
 from tests.e2e.operators import PEOPLE, Operator
 from tests.e2e.stack import Stack, eventually
 from tests.e2e.targets import Target
 
 pytestmark = [pytest.mark.cluster(own=True, apart=True), pytest.mark.embedded]
 
+PAGE = (ROOT / "docs/backup.md").read_text()
 PETRA = [{"kind": "User", "name": "petra"}]
-VALUES = {
-    "archive": {"kind": "Directory", "directory": {"claimName": "trail"}, "seconds": 1},
-    "checkpoints": {"secretName": "checkpoints"},
-    "people": {"restorers": PETRA, "backupOperators": PETRA},
-}
 PRODUCTION = {
     "target": {"cluster": "eu"},
     "promotesFrom": ["integration"],
@@ -34,20 +40,23 @@ PRODUCTION = {
     "changeControl": {"normal": {"approvals": [{"role": "cab", "count": 1}]}},
 }
 ENVIRONMENTS = [
-    {"name": "integration", "tier": "Integration"},
+    {"name": "integration", "tier": "Integration", "spec": {"valuesFrom": [{"kind": "ConfigMap", "name": "sizes"}]}},
     {"name": "production", "tier": "Production", "spec": PRODUCTION},
 ]
-THERE = "bank-production"
+THERE = "payments-production"
+
+
+def blocks(heading: str, language: str) -> list[str]:
+    """The examples in a section of the page."""
+    section = PAGE.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    return re.findall(rf"```{language}\n(.*?)```", section, re.DOTALL)
 
 
 class Site:
-    """A hub with the stack ``bank``, and the cluster ``eu``."""
+    """A hub with the stack ``payments``, the cluster ``eu``, and a folder with what the page says to keep."""
 
     def __init__(self, folder: Path, cleanup: ExitStack) -> None:
         self.folder = folder
-        self.key = Ed25519PrivateKey.generate().private_bytes(
-            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-        )
         self.eu = Cluster.up(folder / "eu", nodes=1, people=PEOPLE)
         cleanup.callback(self.eu.down)
         install_target(self.eu)
@@ -55,41 +64,96 @@ class Site:
         cleanup.callback(lambda: self.hub.down())  # The hub is replaced.
         self.operator = Operator(self.hub, folder / "operator")
         cleanup.callback(lambda: self.operator.process and self.operator.kill())
-        self.stack = Stack(self.hub, "bank", folder)
+        self.stack = Stack(self.hub, "payments", folder)
         # It ends with its cluster.
         cleanup.callback(Stack.created.remove, self.stack)
         self.archive = folder / "operator" / "volumes" / "archive"
+        (folder / "charts").symlink_to(ROOT / "charts")
 
-    def install(self, *, restoring: bool) -> None:
-        """Install the operator and the stack into an empty hub."""
-        self.hub.kubectl("create", "namespace", NAMESPACE)
-        # Nothing receives the checkpoints.
-        data = {"key": self.key.decode(), "url": f"http://{self.hub.registry}/checkpoints"}
-        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "checkpoints"}, "stringData": data}
-        self.hub.kubectl("create", "-n", NAMESPACE, "-f", "-", stdin=json.dumps(secret))
-        install(self.hub, VALUES | {"restoring": restoring})
-        connect(self.hub, self.eu, "eu")
-        self.operator.start()
-        self.stack.install(ENVIRONMENTS, wait=not restoring)
+    def install(self) -> None:
+        """Install the operator with backups, the stack, and its cluster."""
+        values = yaml.safe_load(blocks("Turn on backups", "yaml")[0]) | {
+            "backups": {"seconds": 3},
+            "people": {"restorers": PETRA, "backupOperators": PETRA},
+            "clusters": {"secretNames": ["eu-kubeconfig"]},
+            "settings": {"plainHttpRegistries": [self.hub.registry]},
+            "guard": {"platforms": ["KWOK"]},
+        }
+        values["archive"]["seconds"] = 1
+        (self.folder / "values.yaml").write_text(yaml.safe_dump(values))
+        for command in self.follow("Turn on backups"):
+            assert command.returncode == 0, command.stderr
+        self.stack.install(ENVIRONMENTS)
+        (self.folder / "payments.yaml").write_text(yaml.safe_dump(self.stack.values))
+        kubeconfig = self.eu.service_account_kubeconfig(NAMESPACE, ACCOUNT, self.eu.token(NAMESPACE, ACCOUNT, "24h"))
+        kept = [
+            ("Secret", NAMESPACE, "eu-kubeconfig", {"stringData": {"kubeconfig": kubeconfig.read_text()}}),
+            ("ConfigMap", "payments", "sizes", {"data": {"values.yaml": "{}"}}),
+        ]
+        manifests = (
+            {"apiVersion": "v1", "kind": kind, "metadata": {"namespace": namespace, "name": name}, **content}
+            for kind, namespace, name, content in kept
+        )
+        (self.folder / "secrets.yaml").write_text(yaml.safe_dump_all(manifests))
+        self.hub.kubectl("apply", "-f", str(self.folder / "secrets.yaml"))
+        register(self.hub, "eu", "eu-kubeconfig")
+        Target("eu", self.eu, self.hub, None).add(self.stack)
 
-    def set_restoring(self, *, restoring: bool) -> None:
+    def follow(self, heading: str) -> Iterator[subprocess.CompletedProcess[str]]:
+        """Run the commands of a section, one for each result that is asked for."""
+        for line in "".join(blocks(heading, "sh")).replace("\\\n", "").strip().splitlines():
+            words = shlex.split(line)
+            if words[:1] == ["lockflight"]:
+                yield self.lockflight(*words[1:], person="petra" if words[1] == "restore" else "admin")
+            elif words:
+                yield self._shell(line, restarts_operator="charts/lockflight" in words)
+
+    def _shell(self, line: str, *, restarts_operator: bool) -> subprocess.CompletedProcess[str]:
+        # The API server checks the same, and Helm would first download the schema of every kind in the cluster.
+        line = line.replace("helm upgrade", "helm upgrade --disable-openapi-validation")
+        env = self.hub.env_for("admin")
+        done = subprocess.run(["sh", "-c", line], cwd=self.folder, env=env, capture_output=True, text=True, check=False)
+        print(f"$ {line}\n{done.stdout}{done.stderr}")
+        assert done.returncode == 0, done.stderr
+        if restarts_operator:
+            # What the kubelet does.
+            self._stop_operator()
+            finish_installation(self.hub)
+            self.operator.start()
+        return done
+
+    def lockflight(self, *arguments: str, person: str) -> subprocess.CompletedProcess[str]:
+        done = run_lockflight(self.hub, person, *arguments)
+        print(f"$ lockflight {shlex.join(arguments)}\n{done.stdout}{done.stderr}")
+        return done
+
+    def _stop_operator(self) -> None:
+        """It gives back its Leases, so that nobody has to wait until they expire."""
         if self.operator.process is not None and self.operator.process.alive:
             assert self.operator.stop() == 0
-        install(self.hub, {"restoring": restoring}, keep_values=True)
-        self.operator.start()
 
-    def restart_hub(self, change) -> None:
-        """Kill the operator, stop the hub, call ``change`` with the folder of its etcd, and start the hub again."""
-        self.operator.kill()
+    def copy_etcd(self, copy: Path) -> None:
+        """A snapshot of the volume, for which nothing has to start again."""
+        pid = next(program.pid for program in self.hub.status() if program.name == "etcd")
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            shutil.copytree(Layout(self.hub.state).data("etcd"), copy)
+        finally:
+            os.kill(pid, signal.SIGCONT)
+
+    def replace_hub(self, change: Callable[[Path], object]) -> None:
+        """Stop the hub, call ``change`` with the folder of its etcd, and start the hub again without an operator."""
+        self._stop_operator()
         self.hub.down()
         change(Layout(self.hub.state).data("etcd"))
         self.hub = self.operator.cluster = self.stack.cluster = Cluster.up(self.hub.state, nodes=1, people=PEOPLE)
 
-    def run(self, *arguments: str, person: str = "petra") -> str:
-        done = run_lockflight(self.hub, person, *arguments)
-        assert done.returncode == 0, done.stdout + done.stderr
-        print(done.stdout)
-        return done.stdout
+    def wait_for_backup(self) -> None:
+        now = backup_name(datetime.now(UTC))
+        eventually(lambda: self.last_backup() > now, "a scheduled backup")
+
+    def last_backup(self) -> str:
+        return latest_backup([path.name for path in self.archive.glob("backups/*")]) or ""
 
     def approved(self, version: str) -> str:
         release = self.stack.release(version)
@@ -106,7 +170,7 @@ class Site:
         eventually(lambda: self.is_archived("Finished", promotion), "the end to be archived")
 
     def is_archived(self, action: str, name: str) -> bool:
-        specs = [json.loads(path.read_text())["spec"] for path in self.archive.glob("records/bank/*.jsonl")]
+        specs = [json.loads(path.read_text())["spec"] for path in self.archive.glob("records/payments/*.jsonl")]
         return any((spec["action"], spec["subject"]["name"]) == (action, name) for spec in specs)
 
     def revisions(self) -> int:
@@ -118,68 +182,74 @@ class Site:
     def check_trail(self) -> None:
         for archive in ((), ("--archive", str(self.archive))):
             report = json.loads(run_lockflight(self.hub, "admin", "audit", "verify", *archive, "-o", "json").stdout)
-            # Only the operator can read Helm's storage in eu, which it first does an hour after a deployment.
-            assert [row for row in report["findings"] if f"eu/{THERE} was not compared yet" not in str(row)] == []
+            assert report["findings"] == []
         assert not [item for item in self.stack.objects("lfchg") if "unauthorized" in item["spec"]]
 
 
-@pytest.fixture
-def site(tmp_path: Path) -> Iterator[Site]:
-    """1.0.0 runs in production, and 1.1.0 is approved."""
+def test_a_snapshot_and_a_lost_hub_are_restored_by_following_the_manual(tmp_path: Path) -> None:
     with ExitStack() as cleanup:
         site = Site(tmp_path, cleanup)
-        site.install(restoring=False)
-        Target("eu", site.eu, site.hub, None).add(site.stack)
+        site.install()
         site.deploy(site.approved("1.0.0"))
-        site.approved("1.1.0")
-        yield site
+        a_snapshot_of_etcd_does_not_revive_an_approval(site)
+        a_lost_hub_is_restored(site)
 
 
-def test_a_lost_hub_is_restored(site: Site) -> None:
-    stack = site.stack
-    stack.kubectl("patch", "lfchg", "chg-1.1.0", "--type=merge", "-p", '{"spec":{"title":"edited"}}', person="jo")
-    eventually(lambda: stack.status("lfchg", "chg-1.1.0")["observedGeneration"] == 2, "the edit to be seen")
-    stack.approve("chg-1.1.0", "bob")
-    stack.wait_for_condition("lfchg", "chg-1.1.0", "Approved", "Approved")
-    site.run("backup")
-    promotions, finished = site.names("lfpromo"), stack.status("lfchg", "chg-1.0.0")["phase"]
-
-    site.restart_hub(shutil.rmtree)
-    site.install(restoring=True)
-    assert "only through a wildcard" in run_lockflight(site.hub, "admin", "restore").stderr
-    assert "would restore" in site.run("restore", "--dry-run")
-    assert site.names("lfrel") == set()
-    site.run("restore")
-    site.set_restoring(restoring=False)
-
-    site.deploy("bank-1.1.0")
-    assert site.names("lfpromo") == {*promotions, "bank-1.1.0-production"}
-    assert (site.revisions(), stack.deployed("bank-integration")) == (2, {})
-    assert stack.status("lfchg", "chg-1.0.0")["phase"] == finished
-    assert stack.get("lfrel", "bank-1.0.0")["metadata"]["annotations"]["lockflight.dev/creator"] == "jo"
-    site.deploy(site.approved("1.2.0"))
-    assert site.revisions() == 3
-    # Helm still owns the fields of the stack's environments.
-    stack.install([ENVIRONMENTS[0], {**ENVIRONMENTS[1], "spec": PRODUCTION | {"autoPromote": True}}])
-    site.check_trail()
-
-
-def test_a_snapshot_of_etcd_does_not_revive_an_approval(site: Site) -> None:
+def a_snapshot_of_etcd_does_not_revive_an_approval(site: Site) -> None:
     stack, snapshot = site.stack, site.folder / "snapshot"
-    site.restart_hub(lambda data: shutil.copytree(data, snapshot))
-    site.operator.start()
+    release = site.approved("1.1.0")
+    site.copy_etcd(snapshot)
     stack.approve("chg-1.1.0", "alice", decision="Withdrawn")
     eventually(lambda: site.is_archived("Withdrawn", "chg-1.1.0"), "the withdrawal to be archived")
 
-    site.restart_hub(lambda data: (shutil.rmtree(data), snapshot.rename(data)))
-    site.set_restoring(restoring=True)
-    assert "chg-1.1.0 is not restored" in site.run("restore", "--snapshot")
-    site.set_restoring(restoring=False)
+    site.replace_hub(lambda data: (shutil.rmtree(data), snapshot.rename(data)))
+    _, restored, _, verified = site.follow("Snapshots of etcd, and Velero")
+    assert (restored.returncode, verified.returncode) == (0, 0)
+    assert "chg-1.1.0 is not restored" in restored.stdout
 
-    promotion = stack.promote("bank-1.1.0", "production")
+    promotion = stack.promote(release, "production")
     stack.wait_for_gate(promotion, "ChangeControl", "NoMatchingChange")
     assert site.revisions() == 1
-    stack.approve(stack.change("again", "bank-1.1.0", "production", rollbackPlan={"strategy": "HelmRollback"}), "bob")
+    stack.approve(stack.change("again", release, "production", rollbackPlan={"strategy": "HelmRollback"}), "bob")
     stack.wait_for_phase(promotion, "Succeeded")
     eventually(lambda: site.is_archived("Finished", promotion), "the end to be archived")
     site.check_trail()
+
+
+def a_lost_hub_is_restored(site: Site) -> None:
+    stack, release = site.stack, site.approved("1.2.0")
+    stack.kubectl("patch", "lfchg", "chg-1.2.0", "--type=merge", "-p", '{"spec":{"title":"edited"}}', person="jo")
+    eventually(lambda: stack.status("lfchg", "chg-1.2.0")["observedGeneration"] == 2, "the edit to be seen")
+    stack.approve("chg-1.2.0", "bob")
+    stack.wait_for_condition("lfchg", "chg-1.2.0", "Approved", "Approved")
+    assert site.lockflight("backup", person="petra").returncode == 0
+    site.wait_for_backup()
+    assert "a restore needs your copy of Secret" in site.lockflight("doctor", person="admin").stdout
+    promotions, finished = site.names("lfpromo"), stack.status("lfchg", "chg-1.0.0")["phase"]
+
+    site.replace_hub(shutil.rmtree)
+    backup, steps = site.last_backup(), site.follow("Restore a lost hub")
+    _, lacking, _, _ = (next(steps) for _ in range(4))
+    assert lacking.returncode == 1
+    for text in ("stacks are missing: payments", "Secret eu-kubeconfig", "ConfigMap payments/sizes"):
+        assert text in lacking.stderr
+    assert "only through a wildcard" in site.lockflight("restore", person="admin").stderr
+    tried = site.lockflight("restore", "--dry-run", person="petra")
+    assert ("would restore" in tried.stdout, "lacks" in tried.stdout, site.names("lfrel")) == (True, False, set())
+    restored, _, verified = steps
+    assert (restored.returncode, verified.returncode) == (0, 0)
+    assert f"from {backup}" in restored.stdout
+
+    site.deploy(release)
+    assert site.names("lfpromo") == {*promotions, f"{release}-production"}
+    assert (site.revisions(), stack.deployed("payments-integration")) == (3, {})
+    assert stack.status("lfchg", "chg-1.0.0")["phase"] == finished
+    assert stack.get("lfrel", "payments-1.0.0")["metadata"]["annotations"]["lockflight.dev/creator"] == "jo"
+    site.deploy(site.approved("1.3.0"))
+    assert site.revisions() == 4
+    # Helm still owns the fields of the stack's environments.
+    stack.install([ENVIRONMENTS[0], {**ENVIRONMENTS[1], "spec": PRODUCTION | {"autoPromote": True}}])
+    site.check_trail()
+    site.wait_for_backup()
+    # The last upgrade did not name the key.
+    assert (site.archive.parent / "secrets-digest/key").read_text() == (site.folder / "lockflight.key").read_text()

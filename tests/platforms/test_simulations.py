@@ -102,4 +102,5 @@ def test_a_release_reaches_production(simulation, simulated, tmp_path):
     to_production("1.1.0")
     assert [each["spec"]["type"] for each in stack.objects("lfchg")] == ["Normal", "Normal"]
     after = doctor(simulated)
-    assert (after.returncode, after.stdout.splitlines()[-1]) == (0, "0 problem(s), 0 warning(s)")
+    assert (after.returncode, after.stdout.splitlines()[-1]) == (0, "0 problem(s), 1 warning(s)")
+    assert "nothing is backed up" in after.stdout

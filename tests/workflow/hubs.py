@@ -39,6 +39,7 @@ class Hub(FakeWorld):
     def __init__(self) -> None:
         super().__init__()
         self.archive, self.key, self.manifests = FakeArchive(), FakeKey(), FakeManifests(self.cluster)
+        self.chart_values: dict[str, str] = {}
 
     async def install(self) -> None:
         """What the charts create."""
@@ -93,7 +94,8 @@ class Hub(FakeWorld):
         return Archiver(self.process.deps, AuditTrail(self.cluster, self.clock, ROOT, self.archive), self.archive)
 
     def orders(self, *, restoring: bool = False) -> BackupOrders:
-        return BackupOrders(self.process.deps, self.manifests, self.archiver(), self.key, restoring)
+        deps, values = self.process.deps, self.chart_values.copy
+        return BackupOrders(deps, self.manifests, self.archiver(), self.key, restoring, chart_values=values)
 
     async def back_up(self) -> Answer:
         return await self._ask(BACKUP_ORDER, BACKUP_ANSWER, Order("cron", f"{next(_ids)}"), restoring=False)

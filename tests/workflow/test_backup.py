@@ -53,7 +53,10 @@ async def test_a_restored_hub_has_its_history_and_does_nothing(old: Hub) -> None
     added = [
         record.spec for record in new.records() if record.metadata.name not in {r.metadata.name for r in old.records()}
     ]
-    assert [(spec.action, spec.by) for spec in added] == [(AuditAction.RESTORED, "petra")] * 2
+    assert [(spec.action, spec.by) for spec in added] == [
+        *[(AuditAction.RESTORED, "petra")] * 2,
+        (AuditAction.COMPARED, None),
+    ]
     assert await new.findings() == []
 
 

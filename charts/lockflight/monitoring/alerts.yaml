@@ -66,6 +66,20 @@ groups:
     annotations:
       summary: Audit records or checkpoints have not left the cluster for half an hour.
       runbook_url: runbook:LockflightAuditNotArchived
+  - alert: LockflightNotBackedUp
+    expr: max(lockflight_backup_age_seconds) == Inf
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: Nothing is backed up, so releases and approvals would be lost with the cluster.
+      runbook_url: runbook:LockflightNotBackedUp
+  - alert: LockflightBackupOverdue
+    expr: (max(lockflight_backup_age_seconds) < Inf) > max(lockflight_backup_max_age_seconds)
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: The last backup is {{ $value | humanizeDuration }} old.
+      runbook_url: runbook:LockflightBackupOverdue
   - alert: LockflightAuditFindings
     expr: max by (stack) (lockflight_audit_findings) > 0
     for: 5m

@@ -9,11 +9,18 @@ The Secret with the key for digests of secret values. Helm makes one when the va
 cluster, so that it could only make a new key each time: then there is none.
 */}}
 {{- define "lockflight.digestSecret" -}}
-{{- if .Values.secretsDigest.secretName -}}
+{{- if and .Values.secretsDigest.secretName .Values.secretsDigest.key -}}
+{{- fail "secretsDigest has both secretName and key: keep one" -}}
+{{- else if .Values.secretsDigest.secretName -}}
 {{ .Values.secretsDigest.secretName }}
-{{- else if lookup "v1" "Namespace" "" "kube-system" -}}
+{{- else if or .Values.secretsDigest.key (lookup "v1" "Namespace" "" "kube-system") -}}
 lockflight-secrets-digest
 {{- end -}}
+{{- end }}
+
+{{/* After `helm upgrade --reuse-values`, the values may be those of a chart that had no backups. */}}
+{{- define "lockflight.backupSeconds" -}}
+{{- dig "seconds" 3600 (.Values.backups | default dict) | int }}
 {{- end }}
 
 {{/* The plurals of the kinds that the CRDs declare, as YAML. */}}

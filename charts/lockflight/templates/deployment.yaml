@@ -18,18 +18,14 @@ spec:
     matchLabels: {{- include "lockflight.selector" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "lockflight.selector" . | nindent 8 }}
-        {{- $labels := deepCopy (.Values.podLabels | default dict) }}
-        {{- if has "Azure" (include "lockflight.clouds" . | fromJsonArray) }}
-        {{- $_ := set $labels "azure.workload.identity/use" "true" }}
-        {{- end }}
-        {{- with $labels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
+      {{- $labels := include "lockflight.selector" . | fromYaml }}
+      {{- if has "Azure" (include "lockflight.clouds" . | fromJsonArray) }}
+      {{- $_ := set $labels "azure.workload.identity/use" "true" }}
       {{- end }}
+      {{- /* The operator reads the key when it starts, so another one has to restart it. */}}
+      {{- $annotations := dict }}
+      {{- with .Values.secretsDigest.key }}{{ $_ := set $annotations "lockflight.dev/key-checksum" (sha256sum . | trunc 8) }}{{ end }}
+      {{- include "lockflight.podMetadata" (dict "root" . "labels" $labels "annotations" $annotations) | nindent 6 }}
     spec:
       serviceAccountName: {{ .Values.serviceAccount.name }}
       automountServiceAccountToken: true
@@ -107,6 +103,7 @@ spec:
         - {name: LOCKFLIGHT_ARCHIVE_DAYS, value: {{ .archiveDays | quote }}}
         - {name: LOCKFLIGHT_ARCHIVE_SECONDS, value: {{ .seconds | quote }}}
         {{- end }}
+        - {name: LOCKFLIGHT_BACKUP_SECONDS, value: {{ include "lockflight.backupSeconds" . | quote }}}
         {{- end }}
         {{- with .Values.metricsServers }}
         - {name: LOCKFLIGHT_METRICS_SERVERS, value: {{ toJson . | replace "$" "$$" | quote }}}
@@ -204,7 +201,6 @@ spec:
       {{- end }}
       {{- with .Values.checkpoints.secretName }}
       - name: checkpoints
-        secret:
-          secretName: {{ . }}
-          items: [{key: url, path: url}, {key: key, path: key}]
+        # Without items, because the key url is optional.
+        secret: {secretName: {{ . | quote }}}
       {{- end }}

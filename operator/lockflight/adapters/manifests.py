@@ -7,7 +7,7 @@ from typing import Any
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
 from lockflight.api.common import API_VERSION, GROUP, VERSION
 from lockflight.api.kinds import BY_NAME
-from lockflight.policy.backup.format import Manifest
+from lockflight.policy.backup.format import Manifest, Serialized
 from lockflight.ports.errors import GoneError
 
 
@@ -19,8 +19,10 @@ class KubeManifests:
 
     async def list(self, kind: str) -> Sequence[Manifest]:
         """All objects of a kind, read in pages."""
-        items = self._client.all_items(path_of("apis", GROUP, VERSION, BY_NAME[kind].plural))
-        return [{"apiVersion": API_VERSION, "kind": kind, **item} async for item in items]
+        manifests = Serialized()
+        async for item in self._client.all_items(path_of("apis", GROUP, VERSION, BY_NAME[kind].plural)):
+            manifests.extend([{"apiVersion": API_VERSION, "kind": kind, **item}])
+        return manifests
 
     async def create(self, manifest: Manifest, *, dry_run: bool = False) -> Manifest | None:
         """Create an object; None if the name exists."""

@@ -7,13 +7,14 @@ import json
 from collections import OrderedDict
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Self
 
 import aiohttp
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import load_pem_private_key, load_pem_public_key
 
 from lockflight.adapters import network
@@ -158,10 +159,10 @@ _SECONDS = 10.0
 class CheckpointKey:
     """Implements the port SigningKey."""
 
-    def __init__(self, key: Path) -> None:
-        """``key`` is an Ed25519 private key in PEM without a password. Raises ValueError if it is not, and OSError."""
+    def __init__(self, key: Path | Ed25519PrivateKey) -> None:
+        """A file has an Ed25519 private key in PEM without a password. Raises ValueError if it has not, and OSError."""
         try:
-            loaded = load_pem_private_key(key.read_bytes(), password=None)
+            loaded = load_pem_private_key(key.read_bytes(), password=None) if isinstance(key, Path) else key
         except (ValueError, TypeError) as problem:
             msg = f"{key} is not a private key in PEM without a password"
             raise ValueError(msg) from problem
@@ -169,6 +170,13 @@ class CheckpointKey:
             msg = f"{key} is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519"
             raise ValueError(msg)
         self._key = loaded
+
+    @classmethod
+    def derived_from(cls, secret: bytes) -> Self:
+        """The key for backups that belongs to the key for digests of secret values."""
+        # Not an HMAC with that key: plans show those, of values that others choose.
+        seed = HKDF(hashes.SHA256(), 32, salt=b"lockflight.dev/backup-key/v1", info=b"").derive(secret)
+        return cls(Ed25519PrivateKey.from_private_bytes(seed))
 
     def sign(self, content: bytes) -> bytes:
         """The signature of ``content``."""

@@ -35,8 +35,8 @@ from lockflight.policy.backup.orders import (
 def backup(app: App, *, root: str, timeout: timedelta) -> None:
     """Save all objects of the hub in the archive, signed by the operator.
 
-    The backup has the history of all stacks, and no Secrets. The operator needs an archive and a checkpoint key. You
-    need the verb backup on auditrecords/all.stacks in the operator's namespace.
+    With an archive, the operator also does this by itself, every hour. The backup has the history of all stacks, and
+    no Secrets. You need the verb backup on auditrecords/all.stacks in the operator's namespace.
     """
     answer = _ask(app, root, BACKUP_ORDER, BACKUP_ANSWER, _order(app), timeout)
     if app.as_data:
@@ -48,7 +48,7 @@ def backup(app: App, *, root: str, timeout: timedelta) -> None:
 @click.command(cls=Command)
 @click.argument("name", required=False)
 @click.option("--snapshot", is_flag=True, help="Instead of a backup, take the objects of a restored snapshot of etcd.")
-@click.option("--dry-run", is_flag=True, help="Only check, and show what would not be restored as it was.")
+@click.option("--dry-run", is_flag=True, help="Only show what this hub lacks, and what would not be restored.")
 @timeout_option
 @root_option
 @command_options
@@ -65,7 +65,7 @@ def restore(app: App, *, name: str | None, snapshot: bool, dry_run: bool, root: 
         msg = "give either NAME or --snapshot"
         raise click.UsageError(msg)
     if name is not None and not re.fullmatch(NAME_PATTERN, name):
-        msg = f"{name!r} is not the name of a backup: give it as lockflight backup printed it, such as 20261201-090000"
+        msg = f"{name!r} is not the name of a backup: give it as it is in the archive, such as 20261201-090000"
         raise click.UsageError(msg)
     order = _order(app, SNAPSHOT if snapshot else name or LATEST, dry_run=dry_run)
     answer = _ask(app, root, RESTORE_ORDER, RESTORE_ANSWER, order, timeout)

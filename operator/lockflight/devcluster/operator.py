@@ -149,6 +149,11 @@ def install(
     if result.returncode:
         msg = f"the chart could not be installed: {result.stderr.decode()}"
         raise OperatorError(msg)
+    finish_installation(cluster)
+
+
+def finish_installation(cluster: ClusterLike) -> None:
+    """After Helm has installed the chart: wait until the API server serves it, and prepare the operator's start."""
     allow_tokens(cluster)
     _wait_served(cluster)
     _wait_roles(cluster)

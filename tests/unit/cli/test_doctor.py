@@ -3,6 +3,7 @@
 import base64
 import copy
 import json
+from datetime import timedelta
 
 import pytest
 import yaml
@@ -12,6 +13,8 @@ from lockflight.cli.app import App
 from lockflight.cli.client import Identity
 from lockflight.cli.commands import CliError, ForbiddenError, NotFoundError
 from lockflight.cli.main import cli
+from lockflight.policy.backup.format import backup_name
+from lockflight.policy.backup.orders import BACKUP_ANSWER, Answer, State
 from tests.company_network import OldAuthority, Server
 from tests.unit.cli.fakes import DIGEST, NOW, FakeApi, environment, release
 
@@ -35,7 +38,17 @@ class Cluster(FakeApi):
         self.has("/apis/apps/v1/deployments", "Deployment", workload(namespace, name, **variables))
 
     def installs(self, **variables):
-        self.paths[OPERATOR] = workload("lockflight-system", "lockflight", **variables)
+        backups = {"LOCKFLIGHT_ARCHIVE": "/archive", "LOCKFLIGHT_BACKUP_SECONDS": "3600"}
+        self.paths[OPERATOR] = workload("lockflight-system", "lockflight", **backups | variables)
+        self.pod["volumes"] = [{"name": "secrets-digest", "secret": {"secretName": "lockflight-secrets-digest"}}]
+
+    @property
+    def pod(self):
+        return self.paths[OPERATOR]["spec"]["template"]["spec"]
+
+    def answers(self, state, age, message=""):
+        answer = Answer("", state, message, backup_name(NOW - age) if age else "")
+        self.paths["/api/v1/namespaces/lockflight-system"] = {"metadata": {"annotations": {BACKUP_ANSWER: str(answer)}}}
 
     def binds(self, rule, **subject):
         binding = {"metadata": {"name": "b"}, "roleRef": {"kind": "ClusterRole", "name": "r"}, "subjects": [subject]}
@@ -286,6 +299,35 @@ def test_a_bundle_that_is_not_utf_8_is_found(cluster, findings, tmp_path):
     content = base64.b64encode(OldAuthority(tmp_path).pem.decode().encode("utf-16")).decode()
     cluster.paths["/api/v1/namespaces/lockflight-system/configmaps/ca"] = {"binaryData": {"ca-bundle.crt": content}}
     assert findings(values={"caBundle": {"configMapName": "ca"}}) == ("", {})
+
+
+def test_a_hub_without_backups_is_told_so(cluster, findings, doctor):
+    assert "these values will make none" in doctor().stdout
+    cluster.installs(LOCKFLIGHT_ARCHIVE="")
+    assert findings()[0].startswith("Warning backups: nothing is backed up: ")
+    cluster.installs()
+    assert findings(values={"secretsDigest": {"secretName": ""}}) == ("", {})
+    cluster.pod["volumes"] = []
+    assert "Warning backups: nothing is backed up, because the operator has no key" in findings()[0]
+
+
+def test_the_last_backup_is_judged(cluster, findings, doctor):
+    cluster.installs()
+    cluster.paths["/apis"] = {"groups": [{"name": "lockflight.dev"}]}
+    cluster.put(environment("integration", "Integration"))
+    assert "Warning backups: nothing is backed up yet" in findings()[0]
+    cluster.answers(State.DONE, timedelta(hours=2))
+    assert "a restore needs your copy of Secret lockflight-secrets-digest" in doctor().stdout
+    cluster.answers(State.DONE, timedelta(hours=3))
+    assert "is overdue" in findings()[0]
+    cluster.answers(State.FAILED, None, "the volume is full")
+    assert "nothing is backed up, because the last attempt failed; the volume is full" in findings()[0]
+
+
+@pytest.mark.usefixtures("unreached")
+def test_a_port_that_the_chart_opens_is_not_asked_for(findings):
+    values = {"settings": {"imageMirrors": {"docker.io": "harbor.example:8443/hub"}}}
+    assert findings("--registry", "harbor.example:8443", values=values) == ("", {})
 
 
 def test_a_proxy_from_a_secret_counts(cluster, findings):

@@ -21,6 +21,7 @@ from lockflight.cli.objects import first_problem, list_all, missing_operator
 from lockflight.cli.releasespec import merged
 from lockflight.insight.doctor.pods import sample_pods
 from lockflight.insight.doctor.survey import ChartValues, DryRun, Survey, installed_values
+from lockflight.policy.backup.orders import BACKUP_ANSWER, parse_answer
 
 _RBAC: Final = "rbac.authorization.k8s.io"
 _ADMISSION: Final = "admissionregistration.k8s.io"
@@ -96,6 +97,7 @@ def take_survey(
     with_tools = list(tool_targets(reader.one, reader.may, root, environments, releases, targets))
     registries = [*registries, *(target.tool.repository for target in with_tools)]
     urls = registry_urls(registries, releases, chart.get("settings.plainHttpRegistries", ()))
+    annotations = reader.one(f"/api/v1/{in_root}").get("metadata", {}).get("annotations") or {}
     kinds = ("clusterroles", "clusterrolebindings", "roles", "rolebindings")
     return Survey(
         root=root,
@@ -128,6 +130,7 @@ def take_survey(
         registries=probe_registries(urls, bundle),
         bundle_problem=bundle_problem,
         unread=reader.unread,
+        last_backup=parse_answer(annotations.get(BACKUP_ANSWER, "")),
     )
 
 

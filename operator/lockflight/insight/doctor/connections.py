@@ -63,10 +63,17 @@ def _probed(survey: Survey) -> Iterator[Finding]:
 def _closed_ports(survey: Survey) -> Iterator[Finding]:
     chart = survey.chart
     allowed = chart.get("networkPolicy.egressPorts", _DEFAULT_PORTS)
+    # The chart opens the ports of these by itself.
+    named = (
+        *(f"http://{host}" for host in chart.get("settings.plainHttpRegistries", ()) if host),
+        *(f"https://{mirror}" for mirror in chart.get("settings.imageMirrors", {}).values()),
+        *(f"https://{each.host}" for each in chart.registry_identities),
+    )
+    opened = {_port_of(url) for url in named}
     closed = [
         probe
         for probe in survey.registries
-        if probe.port not in allowed and not probe.host.startswith(("127.", "localhost:"))
+        if probe.port not in (*allowed, *opened) and not probe.host.startswith(("127.", "localhost:"))
     ]
     if closed and chart.get("networkPolicy.enabled", default=True):
         yield Finding(
@@ -77,6 +84,11 @@ def _closed_ports(survey: Survey) -> Iterator[Finding]:
             "add it to networkPolicy.egressPorts",
             {"networkPolicy": {"egressPorts": list(dict.fromkeys((*allowed, *(probe.port for probe in closed))))}},
         )
+
+
+def _port_of(url: str) -> int:
+    found = re.match(r"\w+://[^/]*:([0-9]{1,5})(/|$)", url)
+    return int(found[1]) if found else 443 if url.startswith("https") else 80
 
 
 def _cloud_logins(survey: Survey) -> Iterator[Finding]:

@@ -13,12 +13,14 @@ from lockflight.api.deployer import Tool
 from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
 from lockflight.api.release import Release
+from lockflight.policy.backup.orders import Answer
 from lockflight.policy.plans.registries import RegistryIdentity
 from lockflight.policy.tools.objects import ToolKind
 
 Manifest = Mapping[str, Any]
 
 _MAX_LISTED: Final = 6
+_MAX_BACKUP_SECONDS: Final = 604_800
 _FORMS: Final[Mapping[str, type]] = {
     "caBundle.pem": str,
     "caBundle.configMapName": str,
@@ -26,6 +28,7 @@ _FORMS: Final[Mapping[str, type]] = {
     "proxy.url": str,
     "networkPolicy.egressPorts": list,
     "settings.plainHttpRegistries": list,
+    "settings.imageMirrors": dict,
     "serviceAccount.annotations": dict,
 }
 
@@ -82,6 +85,9 @@ class ChartValues:
             msg = f"guard has no profile {first_few(sorted(unknown))}"
             raise ValueError(msg)
         _ = self.identities, self.registry_identities
+        if self.get("backups.seconds", 0) not in range(_MAX_BACKUP_SECONDS + 1):
+            msg = f"backups.seconds must be a number from 0 to {_MAX_BACKUP_SECONDS}"
+            raise ValueError(msg)
         for path, form in _FORMS.items():
             if not isinstance(self.get(path, form()), form):
                 msg = f"{path} must be {'a list' if form is list else 'a map' if form is dict else 'text'}"
@@ -196,6 +202,8 @@ class Survey:
     """Why the CA bundle that the values name cannot be used."""
     unread: Sequence[str] = ()
     tool_targets: Sequence[ToolTarget] = ()
+    last_backup: Answer | None = None
+    """What became of the operator's last attempt."""
 
 
 def installed_values(deployment: Manifest, account: Manifest, network_policy: Manifest | None) -> dict[str, Any]:
@@ -213,12 +221,20 @@ def installed_values(deployment: Manifest, account: Manifest, network_policy: Ma
     bundle = volumes.get("ca-bundle", {}).get("configMap")
     # The first rule is for DNS, and those with addresses are for the clouds' token services.
     rules = [rule for rule in (network_policy or {}).get("spec", {}).get("egress", ())[1:] if not rule.get("to")]
+    secrets = {name: volume.get("secret", {}).get("secretName") for name, volume in volumes.items()}
+    archive = variables.get("LOCKFLIGHT_ARCHIVE", "")
     return {
+        "archive": {"kind": "S3" if archive.startswith("s3://") else "Directory" if archive else "None"},
+        "backups": {"seconds": int(variables.get("LOCKFLIGHT_BACKUP_SECONDS") or 0)},
+        "checkpoints": {"secretName": secrets.get("checkpoints")},
+        # Not secretName, which is empty in the values if Helm has generated the Secret.
+        "secretsDigest": {"mounted": secrets.get("secrets-digest")},
+        "restoring": variables.get("LOCKFLIGHT_RESTORING") == "true",
         "guard": json.loads(variables.get("LOCKFLIGHT_GUARD") or "{}"),
         "identities": json.loads(variables.get("LOCKFLIGHT_IDENTITIES", "").replace("$$", "$") or "{}"),
         "settings": {"plainHttpRegistries": variables.get("LOCKFLIGHT_PLAIN_HTTP_REGISTRIES", "").split(",")},
         "registryCredentials": {
-            "secretName": volumes.get("registry", {}).get("secret", {}).get("secretName"),
+            "secretName": secrets.get("registry"),
             "workloadIdentity": json.loads(variables.get("LOCKFLIGHT_REGISTRY_IDENTITIES") or "[]"),
         },
         "serviceAccount": {"annotations": account.get("metadata", {}).get("annotations")},

@@ -1,13 +1,12 @@
 """A backup as it is stored in the archive: all objects and the ends of all audit chains, signed by the operator."""
 
 import base64
-import gzip
 import json
 import zlib
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any, Final, overload
 
 from lockflight.policy.audit.chain import Head
 
@@ -18,8 +17,42 @@ SNAPSHOT_PREFIX: Final = "snapshot-"
 """Begins the name of a backup that holds what was found in a snapshot of etcd."""
 MAX_BYTES: Final = 256 * 1024 * 1024
 """Maximum size of an unpacked backup."""
+_SIGNATURE_BYTES: Final = 90
+"""Of the signature in Base64, and the ends of both lines."""
+_GZIP: Final = zlib.MAX_WBITS | 16
+DIGEST_KEY: Final = "secretsDigest"
+"""Among the chart values of a backup: the key for digests of secret values."""
 
 Manifest = Mapping[str, Any]
+
+
+class Serialized(Sequence[Manifest]):
+    """Objects that are kept as JSON, and parsed on access. All those of a large hub would not fit into memory."""
+
+    def __init__(self, manifests: Sequence[Manifest] = ()) -> None:
+        self.texts: list[bytes] = []
+        self.extend(manifests)
+
+    def extend(self, manifests: Sequence[Manifest]) -> None:
+        """Add objects at the end."""
+        self.texts += manifests.texts if isinstance(manifests, Serialized) else map(_compact, manifests)
+
+    def __len__(self) -> int:
+        return len(self.texts)
+
+    @overload
+    def __getitem__(self, index: int) -> Manifest: ...
+    @overload
+    def __getitem__(self, index: slice) -> Sequence[Manifest]: ...
+    def __getitem__(self, index: int | slice) -> Manifest | Sequence[Manifest]:
+        if isinstance(index, slice):
+            return [json.loads(text) for text in self.texts[index]]
+        manifest: Manifest = json.loads(self.texts[index])
+        return manifest
+
+
+def _compact(data: Mapping[str, Any]) -> bytes:
+    return json.dumps(data, separators=(",", ":")).encode()
 
 
 class BackupError(ValueError):
@@ -46,6 +79,8 @@ class Backup:
     """By stack. Read before the objects, so the objects show at least what these records say."""
     objects: Sequence[Manifest]
     """As the API server returned them."""
+    chart_values: Mapping[str, str] = field(default_factory=dict)
+    """By name: fingerprints of the values of the operator's chart that the objects depend on, if they were set."""
 
 
 def backup_name(now: datetime, *, snapshot: bool = False) -> str:
@@ -66,7 +101,7 @@ def latest_backup(paths: Sequence[str]) -> str | None:
 
 def pack(backup: Backup, sign: Callable[[bytes], bytes]) -> bytes:
     """Two lines, compressed: the content as JSON, and its signature. Raises BackupError if it is too large."""
-    content = json.dumps(
+    head = _compact(
         {
             "format": FORMAT,
             "name": backup.name,
@@ -76,20 +111,21 @@ def pack(backup: Backup, sign: Callable[[bytes], bytes]) -> bytes:
                 {"stack": stack, "first": chain.first, "sequence": chain.head.sequence, "hash": chain.head.hash}
                 for stack, chain in sorted(backup.chains.items())
             ],
-            "objects": backup.objects,
-        },
-        separators=(",", ":"),
-    ).encode()
-    text = content + b"\n" + base64.b64encode(sign(content)) + b"\n"
-    if len(text) > MAX_BYTES:
+            "chartValues": dict(backup.chart_values),
+        }
+    )
+    separated = [part for text in Serialized(backup.objects).texts for part in (b",", text)][1:]
+    parts = [head.removesuffix(b"}"), b',"objects":[', *separated, b"]}"]
+    if sum(map(len, parts)) + _SIGNATURE_BYTES > MAX_BYTES:
         msg = f"the objects take more than {MAX_BYTES >> 20} MiB: lower retention.objectDays in the operator's chart"
         raise BackupError(msg)
-    return gzip.compress(text, compresslevel=6, mtime=0)
+    content, writer = b"".join(parts), zlib.compressobj(wbits=_GZIP)
+    return writer.compress(content) + writer.compress(b"\n" + base64.b64encode(sign(content)) + b"\n") + writer.flush()
 
 
 def unpack(name: str, packed: bytes, is_signed: Callable[[bytes, bytes], bool]) -> Backup:
     """The backup with this name. Nothing is parsed before the signature is verified. Raises BackupError."""
-    reader = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16)
+    reader = zlib.decompressobj(wbits=_GZIP)
     try:
         content, _, encoded = reader.decompress(packed, MAX_BYTES + 1).partition(b"\n")
         signature = base64.b64decode(encoded) if reader.eof else None
@@ -102,8 +138,9 @@ def unpack(name: str, packed: bytes, is_signed: Callable[[bytes, bytes], bool]) 
         raise BackupError(msg)
     if not is_signed(content, signature):
         msg = (
-            f"the signature of backup {name} does not match the operator's checkpoint key: it was edited, or made with "
-            "another key. Give the operator the Secret checkpoints.secretName of the lost hub"
+            f"the signature of backup {name} does not match the operator's key: it was edited, or made with another "
+            "key. Give the operator the lost hub's Secret checkpoints.secretName or, if it had none, the key of its "
+            "Secret lockflight-secrets-digest, with --set-file secretsDigest.key=FILE"
         )
         raise BackupError(msg)
     data = json.loads(content)
@@ -114,4 +151,5 @@ def unpack(name: str, packed: bytes, is_signed: Callable[[bytes, bytes], bool]) 
         msg = f"backup {name} is a copy of {data['name']}: restore that one"
         raise BackupError(msg)
     chains = {row["stack"]: ChainRange(row["first"], Head(row["sequence"], row["hash"])) for row in data["chains"]}
-    return Backup(name, datetime.fromisoformat(data["at"]), data["root"], chains, data["objects"])
+    at = datetime.fromisoformat(data["at"])
+    return Backup(name, at, data["root"], chains, data["objects"], data.get("chartValues", {}))

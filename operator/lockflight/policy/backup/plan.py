@@ -59,6 +59,8 @@ class Survey:
     revisions: dict[tuple[str, str], list[Revision]] = field(default_factory=dict)
     """By stack and environment: Helm's storage in other clusters."""
     notes: list[Note] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    """Why nothing can be restored yet."""
 
 
 @dataclass(slots=True)

@@ -63,10 +63,14 @@ class RecordComparer:
                 due or (incomplete is not None and now - incomplete.at >= AFTER_NEW_RECORDS)
             ):
                 continue
-            try:
-                await self._compare(stack, due=due)
-            except (PortError, ValueError) as problem:
-                log.warning("could not compare the audit trail with Helm's storage", stack=stack, problem=str(problem))
+            await self.compare(stack, due=due)
+
+    async def compare(self, stack: str, *, due: bool = True) -> None:
+        """Compare one stack. The result is sealed if it is ``due``, or other namespaces are unread than before."""
+        try:
+            await self._compare(stack, due=due)
+        except (PortError, ValueError) as problem:
+            log.warning("could not compare the audit trail with Helm's storage", stack=stack, problem=str(problem))
 
     async def _compare(self, stack: str, *, due: bool) -> None:
         head = (await self.trail.spans())[stack].head

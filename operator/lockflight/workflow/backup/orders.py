@@ -1,8 +1,9 @@
-"""Carries out orders for backups and restores, and answers them."""
+"""Carries out orders for backups and restores, and answers them. A scheduled backup is answered like an order."""
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Final
 
@@ -20,11 +21,13 @@ from lockflight.policy.backup.orders import (
     parse_answer,
     parse_order,
 )
+from lockflight.policy.backup.schedule import RETRY, SOON, Schedule, backup_age
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.ports.errors import PortError
 from lockflight.workflow.audit.archive import Archiver
 from lockflight.workflow.backup.restore import AlreadyRestoredError, Restore
 from lockflight.workflow.backup.store import BackupStore
+from lockflight.workflow.backup.survey import compare_restored
 from lockflight.workflow.runtime.deps import Deps
 
 log = structlog.get_logger()
@@ -43,6 +46,21 @@ class BackupOrders:
     key: SigningKey | None
     restoring: bool = False
     """Whether the operator was installed for a restore."""
+    schedule: Schedule = field(default_factory=Schedule)
+    chart_values: Callable[[], Mapping[str, str]] = dict
+    """See ``Backup``."""
+    _last: str | None = None
+    """The last backup of this hub; empty if it has none. None while that is not known, as on a standby."""
+    _is_empty: bool = False
+    """Whether there was nothing to back up at the last attempt."""
+
+    def report(self) -> None:
+        """Set the metrics. This waits for nothing, so the age also grows while the archive does not answer."""
+        age = backup_age(self._last or "", self.deps.clock.now()) if self.archiver and self.key else None
+        seconds = math.inf if age is None else int(age.total_seconds())
+        has_no_age = self._last is None or self._is_empty or self.restoring
+        self.deps.metrics.gauge("backup_age_seconds", math.nan if has_no_age else seconds)
+        self.deps.metrics.gauge("backup_max_age_seconds", self.schedule.max_age.total_seconds())
 
     async def is_paused(self) -> bool:
         """Whether the operator must do nothing but restore. Raises PortError."""
@@ -50,10 +68,14 @@ class BackupOrders:
         return self.restoring or (answer is not None and bool(answer.unfinished))
 
     async def round(self) -> None:
-        """Carry out the orders that have no final answer. Raises PortError."""
+        """Carry out the orders that have no final answer, and make a backup if one is due. Raises PortError."""
         annotations = await self._annotations()
+        last = parse_answer(annotations.get(BACKUP_ANSWER, ""))
+        self._last = last.backup if last else ""
         await self._carry_out(annotations, BACKUP_ORDER, BACKUP_ANSWER, self._back_up)
         await self._carry_out(annotations, RESTORE_ORDER, RESTORE_ANSWER, self._restore)
+        if self.archiver and self.key and self.schedule.is_due(self.deps.clock.now()) and not await self.is_paused():
+            await self._back_up_on_schedule()
 
     async def _carry_out(
         self,
@@ -66,27 +88,56 @@ class BackupOrders:
         if order is None or (last is not None and last.order == str(order) and last.state is not State.STARTED):
             return
         started = Answer(str(order), State.STARTED, unfinished=last.unfinished if last else "")
+        answer = await self._attempt(work(order, started), started, answer_key)
+        log.info("an order was answered", order=order_key, by=order.user, state=answer.state, message=answer.message)
+        await self._answer(answer_key, answer)
+
+    async def _attempt(self, work: Awaitable[Answer], started: Answer, answer_key: str) -> Answer:
         try:
-            answer = await work(order, started)
+            return await work
         except Exception as error:
             if not isinstance(error, PortError | ValueError):
                 # Without an answer, the order would end every later process as well.
                 log.exception("unexpected error while carrying out an order")
             current = parse_answer((await self._annotations()).get(answer_key, "")) or started
-            answer = replace(started, state=State.FAILED, message=str(error), unfinished=current.unfinished)
-        log.info("an order was answered", order=order_key, by=order.user, state=answer.state, message=answer.message)
-        await self._answer(answer_key, answer)
+            # The answer is also where the hub remembers its last backup.
+            backup = current.backup if answer_key == BACKUP_ANSWER else ""
+            return replace(
+                started, state=State.FAILED, message=str(error), backup=backup, unfinished=current.unfinished
+            )
 
-    async def _back_up(self, _: Order, started: Answer) -> Answer:
+    async def _back_up_on_schedule(self) -> None:
+        self.schedule.postpone(self.deps.clock.now(), RETRY)
+        self._is_empty = False
+        last = parse_answer((await self._annotations()).get(BACKUP_ANSWER, ""))
+        # The last order stays answered.
+        started = Answer(last.order if last else "", State.STARTED)
+        answer = await self._attempt(self._back_up(None, started), started, BACKUP_ANSWER)
+        if answer.state is State.FAILED:
+            log.error("could not make a backup", problem=answer.message)
+        if answer != last:
+            await self._answer(BACKUP_ANSWER, answer)
+
+    async def _back_up(self, order: Order | None, started: Answer) -> Answer:
         archiver, store = self._store()
         if await self.is_paused():
             msg = "the hub is being restored: finish that, and set restoring to false in the operator's chart"
             raise BackupError(msg)
-        backup = await store.collect(await archiver.trail.spans())
+        await store.check_continued(archiver.trail, self._last or "")
+        spans = await archiver.trail.spans()
+        if order is None and not spans:
+            # It would become the latest, if the archive of a lost hub is copied here later.
+            self._is_empty = True
+            self.schedule.postpone(self.deps.clock.now(), SOON)
+            return replace(started, state=State.DONE, message="there is nothing to back up yet")
+        backup = await store.collect(spans)
         await archiver.round()
         await store.check_archived(backup)
         await store.save(backup)
+        self._last, self._is_empty = backup.name, False
+        self.schedule.postpone(self.deps.clock.now())
         message = f"{len(backup.objects)} objects and the ends of {len(backup.chains)} audit chains"
+        log.info("a backup is in the archive", backup=backup.name, content=message)
         return replace(started, state=State.DONE, backup=backup.name, message=message)
 
     async def _restore(self, order: Order, started: Answer) -> Answer:
@@ -101,15 +152,18 @@ class BackupOrders:
         if not order.dry_run:
             await self._answer(RESTORE_ANSWER, replace(answer, unfinished=restore.backup.name))
             await restore.write()
+            await compare_restored(self.deps, restore.backup)
             answer = replace(answer, unfinished="")
         return replace(answer, state=State.DONE, message=restore.summary)
 
     def _store(self) -> tuple[Archiver, BackupStore]:
         if self.archiver is None or self.key is None:
-            missing = "archive.kind" if self.archiver is None else "checkpoints.secretName"
-            msg = f"backups need an archive and a checkpoint key: set {missing} in the operator's chart"
+            missing = "archive.kind" if self.archiver is None else "checkpoints.secretName or secretsDigest.secretName"
+            msg = f"backups need an archive and a key: set {missing} in the operator's chart"
             raise BackupError(msg)
-        return self.archiver, BackupStore(self.deps, self.manifests, self.archiver.archive, self.key)
+        return self.archiver, BackupStore(
+            self.deps, self.manifests, self.archiver.archive, self.key, self.chart_values()
+        )
 
     async def _annotations(self) -> Mapping[str, str]:
         metadata = await self.manifests.namespace(self.deps.options.root_namespace)
@@ -139,10 +193,10 @@ async def wait_for_restore(orders: BackupOrders) -> None:
 
 
 async def keep_answering(orders: BackupOrders) -> None:
-    """Answer orders at regular intervals, forever."""
+    """Answer orders and make backups at regular intervals, forever."""
     while True:
         try:
             await orders.round()
         except PortError as error:
             log.warning("could not read or answer orders; trying again", problem=str(error))
-        await orders.deps.clock.sleep(_INTERVAL)
+        await orders.deps.clock.sleep(min(_INTERVAL, orders.schedule.interval or _INTERVAL))

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
-from lockflight.policy.audit.archive import ALL_STACKS, legal_hold_of
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.backup.format import SNAPSHOT_PREFIX, Backup, BackupError, Manifest
 from lockflight.policy.backup.orders import LATEST, SNAPSHOT, Order
@@ -19,10 +18,11 @@ from lockflight.policy.backup.plan import (
     object_name,
     plan_restore,
 )
-from lockflight.policy.backup.proof import divide
+from lockflight.policy.backup.proof import Trail, divide
 from lockflight.ports.audit import Span
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.audit.trail import AuditTrail, record_manifest
+from lockflight.workflow.backup.lacks import lacking, lost_legal_holds, missing_stacks
 from lockflight.workflow.backup.store import BackupStore
 from lockflight.workflow.backup.survey import survey_targets
 from lockflight.workflow.runtime.deps import Deps
@@ -66,10 +66,8 @@ class Restore:
             raise BackupError(msg)
         archived = await store.records()
         trail = divide(backup, archived)
-        await _check_namespaces(store, backup)
-        await _check_legal_holds(deps, backup, archived)
         existing = await store.objects()
-        plan = plan_restore(backup, trail, existing, await survey_targets(deps, backup))
+        plan = await _plan(store, backup, trail, archived, existing)
         missing = [
             record
             for stack, records in sorted(archived.items())
@@ -171,23 +169,30 @@ def _first_missing(stack: str, backup: Backup, spans: Mapping[str, Span]) -> int
     return backup.chains[stack].first if stack in backup.chains else 1
 
 
-async def _check_namespaces(store: BackupStore, backup: Backup) -> None:
-    names = sorted({manifest["metadata"]["namespace"] for manifest in backup.objects})
-    if missing := [name for name in names if await store.manifests.namespace(name) is None]:
-        msg = f"these stacks are missing: {', '.join(missing)}. Install the chart lockflight-stack for each, as it was"
-        raise BackupError(msg)
-
-
-async def _check_legal_holds(deps: Deps, backup: Backup, archived: Mapping[str, Sequence[AuditRecord]]) -> None:
-    """Holds are annotations that only their holders can set. Without them, they would be recorded as lifted."""
-    placed = (await deps.hub.orders(backup.root)).holds
-    for stack, records in sorted(archived.items()):
-        holds = [hold for record in records if (hold := legal_hold_of(record.spec)) is not None]
-        if holds and holds[-1].text and (ALL_STACKS if stack == backup.root else stack) not in placed:
-            which = "--all" if stack == backup.root else stack
-            command = f"lockflight audit hold {which} --reason WHY"
-            msg = f"a legal hold was lost ({holds[-1].text}): place it again with {command}"
-            raise BackupError(msg)
+async def _plan(
+    store: BackupStore,
+    backup: Backup,
+    trail: Trail,
+    archived: Mapping[str, Sequence[AuditRecord]],
+    existing: Sequence[Manifest],
+) -> RestorePlan:
+    """Raises BackupError with everything that is in the way or lacking, so that one attempt shows it all."""
+    problems: list[str] = []
+    if absent := await missing_stacks(store, backup):
+        names = ", ".join(absent)
+        problems.append(f"these stacks are missing: {names}. Install the chart lockflight-stack for each, as it was")
+    problems += await lost_legal_holds(store.deps, backup, archived)
+    survey = await survey_targets(store.deps, backup, absent)
+    problems += survey.problems
+    survey.notes += await lacking(store, backup, absent)
+    try:
+        plan = plan_restore(backup, trail, existing, survey)
+    except BackupError as error:
+        problems.append(str(error))
+    else:
+        if not problems:
+            return plan
+    raise BackupError("\n".join([*problems, *(note.text for note in survey.notes)]))
 
 
 def _is_unchanged(current: Manifest, wanted: Manifest) -> bool:

@@ -2,19 +2,20 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Final
 
 from lockflight.api.auditrecord import AuditRecord, record_name
 from lockflight.api.kinds import LIVING
-from lockflight.policy.audit.archive import read_record, record_path, stack_folder
+from lockflight.policy.audit.archive import read_record, record_path, sequence_of, stack_folder
 from lockflight.policy.backup.format import (
     FOLDER,
     Backup,
     BackupError,
     ChainRange,
     Manifest,
+    Serialized,
     backup_name,
     backup_path,
     latest_backup,
@@ -22,13 +23,14 @@ from lockflight.policy.backup.format import (
     unpack,
 )
 from lockflight.policy.backup.orders import LATEST
-from lockflight.ports.audit import Archive, Span
+from lockflight.ports.audit import Archive, ChainStore, Span
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.workflow.runtime.deps import Deps
 
 _LOCKED_FOR: Final = timedelta(days=35)
 """How long a bucket with object lock keeps a backup."""
 _PARALLEL_READS: Final = 16
+_RECORDS: Final = "records/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,24 +41,57 @@ class BackupStore:
     manifests: Manifests
     archive: Archive
     key: SigningKey
+    chart_values: Mapping[str, str] = field(default_factory=dict)
+    """Those of this hub: see ``Backup``."""
 
     async def objects(self) -> Sequence[Manifest]:
         """All objects in the cluster, except audit records."""
-        return [manifest for kind in LIVING for manifest in await self.manifests.list(kind.name)]
+        objects = Serialized()
+        for kind in LIVING:
+            objects.extend(await self.manifests.list(kind.name))
+        return objects
 
     async def collect(self, spans: Mapping[str, Span], *, snapshot: bool = False) -> Backup:
         """A backup of the objects as they are now, which is after ``spans`` were read."""
         now = self.deps.clock.now()
         chains = {stack: ChainRange(span.first, span.head) for stack, span in spans.items()}
         name = backup_name(now, snapshot=snapshot)
-        return Backup(name, now, self.deps.options.root_namespace, chains, await self.objects())
+        return Backup(name, now, self.deps.options.root_namespace, chains, await self.objects(), self.chart_values)
+
+    async def check_continued(self, trail: ChainStore, last_own: str) -> None:
+        """Raise BackupError if the archive has records that this hub lacks: its backup would hide the right ones.
+
+        ``last_own`` is the last backup that this hub made. While that is the latest, not all records are listed.
+        """
+        if last_own and last_own == latest_backup(await self.archive.names(FOLDER)):
+            paths: Sequence[str] = [
+                path
+                for stack, span in (await trail.spans()).items()
+                for path in await self.archive.names(stack_folder(stack), record_path(stack, span.head.sequence))
+            ]
+        else:
+            paths = await self.archive.names(_RECORDS)
+        ends = {stack: path for path in paths if (stack := _stack_of(path))}
+        # Read last, because records are added and archived meanwhile.
+        heads = {stack: span.head.sequence for stack, span in (await trail.spans()).items()}
+        if ahead := sorted(stack for stack, path in ends.items() if sequence_of(path) > heads.get(stack, 0)):
+            msg = (
+                f"the archive has audit records of {', '.join(ahead)} that this hub lacks, so it gets no backup of "
+                "this hub: restore the lost hub (docs/backup.md), continue each trail with lockflight audit restore "
+                "STACK, or give this hub an archive of its own"
+            )
+            raise BackupError(msg)
 
     async def check_archived(self, backup: Backup) -> None:
         """Raise BackupError if the archive lacks records without which the backup cannot be restored."""
         for stack, chain in backup.chains.items():
-            if await self.archive.get(record_path(stack, chain.head.sequence)) is None:
-                name = record_name(stack, chain.head.sequence)
+            name, path = record_name(stack, chain.head.sequence), record_path(stack, chain.head.sequence)
+            content = await self.archive.get(path)
+            if content is None:
                 msg = f"audit record {name} is not archived yet: see the operator's log, and try again"
+                raise BackupError(msg)
+            if read_record(path, content).spec.hash != chain.head.hash:
+                msg = f"the archive has another audit record {name} than this hub: see whether two hubs share it"
                 raise BackupError(msg)
 
     async def save(self, backup: Backup) -> None:
@@ -83,7 +118,7 @@ class BackupStore:
             async with slots:
                 return read_record(path, await self.archive.get(path) or b"")
 
-        stacks = {path.split("/")[1] for path in await self.archive.names("records/") if path.count("/") == 2}
+        stacks = {stack for path in await self.archive.names(_RECORDS) if (stack := _stack_of(path))}
         chains = {
             stack: await asyncio.gather(*map(read, await self.archive.names(stack_folder(stack)))) for stack in stacks
         }
@@ -94,3 +129,8 @@ class BackupStore:
             if record.spec.sequence > len(chain):
                 chain.append(record)
         return chains
+
+
+def _stack_of(path: str) -> str:
+    """The stack of a record in the archive; empty for other paths, such as the folders that some tools store."""
+    return path.split("/")[1] if path.count("/") == 2 and not path.endswith("/") else ""

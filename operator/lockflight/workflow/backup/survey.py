@@ -1,6 +1,7 @@
-"""Finds out what runs in the targets before a restore: on the hub itself, and in the clusters that survived."""
+"""Finds out what runs in the targets before and after a restore: on the hub, and in the clusters that survived."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
+from contextlib import suppress
 from datetime import timedelta
 from typing import Final
 
@@ -13,6 +14,8 @@ from lockflight.policy.backup.format import Backup, BackupError
 from lockflight.policy.backup.plan import Note, Survey, parse
 from lockflight.ports.clusters import Contact
 from lockflight.ports.errors import PortError
+from lockflight.workflow.audit.helm_comparison import RecordComparer
+from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.cluster import contact_once
 from lockflight.workflow.runtime.deps import Deps
 
@@ -21,11 +24,11 @@ _LEASE_WAIT: Final = timedelta(seconds=60)
 _RETRY: Final = timedelta(seconds=3)
 
 
-async def survey_targets(deps: Deps, backup: Backup) -> Survey:
-    """Read Helm's storage in all targets. Raises BackupError if that of the hub cannot be read."""
+async def survey_targets(deps: Deps, backup: Backup, absent_stacks: Container[str] = ()) -> Survey:
+    """Read Helm's storage in all targets, except those on the hub of ``absent_stacks``."""
     survey = Survey()
     for environment in _objects(backup, "Environment"):
-        if isinstance(environment, Environment):
+        if isinstance(environment, Environment) and environment.metadata.namespace not in absent_stacks:
             await _survey_hub(deps, environment, survey)
     for cluster in _objects(backup, "Cluster"):
         if isinstance(cluster, Cluster) and cluster.metadata.namespace == backup.root:
@@ -36,7 +39,31 @@ async def survey_targets(deps: Deps, backup: Backup) -> Survey:
             except PortError as error:
                 text = f"Cluster {cluster.metadata.name} was not asked for deployments that the archive lacks: {error}"
                 survey.notes.append(Note(backup.root, text))
+            except BackupError as error:
+                survey.problems.append(str(error))
     return survey
+
+
+async def compare_restored(deps: Deps, backup: Backup) -> None:
+    """Seal a comparison of each restored trail with Helm's storage, without which ``audit verify`` has a finding.
+
+    A stack with a cluster that does not answer is left to the regular comparison.
+    """
+    reached = {""}
+    for cluster in _objects(backup, "Cluster"):
+        if isinstance(cluster, Cluster) and cluster.metadata.namespace == backup.root:
+            with suppress(PortError):
+                for namespace in (await contact_once(deps, cluster)).namespaces:
+                    deps.store.put_namespace(namespace)
+                reached.add(cluster.metadata.name)
+    incomplete = {
+        environment.metadata.namespace
+        for environment in _objects(backup, "Environment")
+        if isinstance(environment, Environment) and not reached >= {environment.cluster, *environment.clusters}
+    }
+    comparer = RecordComparer(deps, AuditTrail(deps.hub, deps.clock, backup.root, persons=deps.options.persons))
+    for stack in sorted(backup.chains.keys() - incomplete - {backup.root}):
+        await comparer.compare(stack)
 
 
 async def _survey_hub(deps: Deps, environment: Environment, survey: Survey) -> None:
@@ -47,10 +74,10 @@ async def _survey_hub(deps: Deps, environment: Environment, survey: Survey) -> N
         try:
             revisions = await deps.helm.revisions(row.namespace, None)
         except PortError as error:
-            msg = (
+            survey.problems.append(
                 f"cannot read Helm's storage in {row.namespace}: install the chart of stack {stack} as it was: {error}"
             )
-            raise BackupError(msg) from error
+            continue
         if not {each.helm_release for each in row.revisions} & {each.helm_release for each in revisions}:
             survey.lost.add((stack, name, row.application))
 
