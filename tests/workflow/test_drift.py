@@ -306,3 +306,15 @@ async def test_drift_is_found_as_soon_as_break_glass_access_ends(fake: FakeWorld
     fake.process.store.put_namespace(closed)
     await until(lambda: bool(fake.cluster.raw("Environment", fake.stack, "integration")["status"].get("drift")), 20)
     comparing.cancel()
+
+
+async def test_deleting_the_promotion_of_what_runs_is_no_drift(fake: FakeWorld) -> None:
+    await running(fake)
+    second = await fake.promote(await fake.release("1.1.0"), "integration")
+    await fake.settle()
+
+    await fake.delete("Promotion", second)
+    await fake.restart()
+    await look(fake)
+
+    assert not (await fake.status("Environment", "integration")).get("drift")

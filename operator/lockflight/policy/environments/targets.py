@@ -338,15 +338,18 @@ class Baselines:
 
 
 def baselines(
-    revisions: Sequence[Revision], promotions: Iterable[Promotion], expected: Collection[str] = ()
+    revisions: Sequence[Revision],
+    promotions: Iterable[Promotion],
+    expected: Collection[str] = (),
+    shown: TargetStatus | None = None,
 ) -> Baselines:
     """Find the revisions to compare a target with; Helm releases that Lockflight never deployed are ignored.
 
     ``promotions`` are those into the target, ``expected`` the Helm releases of the latest one, and ``revisions`` the
-    result of ``without_foreign_labels``.
+    result of ``without_foreign_labels``. ``shown`` is the target's status, which outlives its promotion.
     """
     promotions_into = _tracked(promotions)
-    promoted, last_promoted = _promoted_revisions(promotions_into), _last_promoted_revisions(promotions_into)
+    promoted, last_promoted = _promoted_revisions(promotions_into, shown), _last_promoted_revisions(promotions_into)
     replacing = unfinished_replacements(promotions_into)
     result: list[Baseline] = []
     older: list[tuple[Revision, int]] = []
@@ -406,8 +409,12 @@ def revisions_fingerprint(revisions: Sequence[Revision]) -> str:
     return text if len(text) <= _MAX_FINGERPRINT else f"sha256:{hashlib.sha256(text.encode()).hexdigest()}"
 
 
-def _promoted_revisions(promotions: Iterable[Promotion]) -> Mapping[str, set[int]]:
+def _promoted_revisions(promotions: Sequence[Promotion], shown: TargetStatus | None) -> Mapping[str, set[int]]:
     promoted: dict[str, set[int]] = {}
+    if shown is not None:
+        deployers = {shown.promotion_uid, *(each.promotion_uid for each in shown.components or ())}
+        if deployers - {promotion.metadata.uid for promotion in promotions}:
+            promoted = {each.helm_release: {each.revision} for each in shown.revisions}
     for promotion in promotions:
         for row in promotion.status.components:
             promoted.setdefault(row.helm_release, set()).update(row.numbers)

@@ -145,7 +145,8 @@ async def compare_target(
     """Compare the target now. ``revisions`` are those of the application; ``live`` are objects that were just read."""
     namespace = environment.target_namespace(application)
     promotions = _promotions_of(deps, environment, revisions)
-    base = baselines(revisions, promotions, _expected_helm_releases(deps, environment, application))
+    expected = _expected_helm_releases(deps, environment, application)
+    base = baselines(revisions, promotions, expected, environment.target_of(application))
     missing = [Difference(Ref(_HELM, "HelmRelease", name), "", "is missing") for name in base.missing]
     missing += [_unknown_revision(revision) for revision in base.foreign]
     missing += [_older_revision(revision, promoted) for revision, promoted in base.older]
