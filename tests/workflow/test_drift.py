@@ -310,7 +310,7 @@ async def test_drift_is_found_as_soon_as_break_glass_access_ends(fake: FakeWorld
 
 async def test_deleting_the_promotion_of_what_runs_is_no_drift(fake: FakeWorld) -> None:
     await running(fake)
-    second = await fake.promote(await fake.release("1.1.0"), "integration")
+    second = await fake.promote(await fake.release("1.1.0", values={"app": {"replicaCount": 2}}), "integration")
     await fake.settle()
 
     await fake.delete("Promotion", second)
