@@ -3,6 +3,7 @@
 import csv
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from io import StringIO
 from itertools import chain
 from typing import ClassVar, Final
 
@@ -91,7 +92,7 @@ def _lines(chunks: Iterable[str]) -> Iterator[str]:
     """Raises ReportError for a line, or a record of several lines, that does not end."""
     rest, quotes, size = "", 0, 0
     for chunk in chunks:
-        *lines, rest = re.split(r"(?<=\n)|(?<=\r)(?=[^\n])", rest + chunk)
+        *lines, rest = list(StringIO(rest + chunk, newline="")) or [""]
         for line in lines:
             quotes += line.count('"')
             size = size + len(line) if quotes % 2 else 0

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.cli.readers import Format, ReportError, judge, read_source
+from lockflight.cli.readers import Format, ReportError, Totals, jmeter, judge, read_source
 from tests.unit.cli import fakes
 from tests.unit.cli.fakes import FakeApi
 from tests.unit.cli.readers.test_junit import OK, case, suite
@@ -259,6 +259,15 @@ def test_the_assertions_of_gatling_say_how_many_requests_may_fail(name, text):
     assert not verdict(stats(100, 1), "all/other/stats.json").passed
     with pytest.raises(ReportError, match="made no request"):
         verdict(stats(0, 0), "all/other/stats.json")
+
+
+def test_the_samples_do_not_depend_on_where_a_chunk_ends(monkeypatch):
+    text = table("true", "false", "true").replace("\n", "\r\n")
+    assert jmeter.count_samples(text) == jmeter.count_samples([text]) == Totals(3, 1, 0)
+    monkeypatch.setattr(jmeter, "MAX_LINE", 100)
+    for endless in ("a", 'a","\n'):
+        with pytest.raises(ReportError, match="more than 100 characters"):
+            jmeter.count_samples([table("true"), '"', *[endless] * 200])
 
 
 SUSPECTS = {
