@@ -1589,11 +1589,12 @@ spec:
                           replacement:
                             description: 'Allowed: the object is deleted and created again. NotAllowed: the promotion
                               does not start, because spec.replace of the release does not name the object. Never: the
-                              object holds data.'
+                              object holds data. Kept: the rollback leaves these fields as they are.'
                             enum:
                             - Allowed
                             - NotAllowed
                             - Never
+                            - Kept
                             type: string
                         required:
                         - object
@@ -1618,7 +1619,8 @@ spec:
                             description: 'Deleted: its data is deleted. NotAllowed: it would be, so the promotion does
                               not start. Allowed: spec.deleteData of the release names it, but it is not in what runs.
                               Kept: its data stays in the cluster. Removed: it holds no data. With ByRollback: the same,
-                              if the release is rolled back.'
+                              if the release is rolled back. FieldsRemoved: the object stays, without the fields in detail,
+                              which others have added.'
                             enum:
                             - NotAllowed
                             - Deleted
@@ -1626,6 +1628,7 @@ spec:
                             - DeletedByRollback
                             - Kept
                             - KeptByRollback
+                            - FieldsRemoved
                             - Removed
                             - RemovedByRollback
                             type: string

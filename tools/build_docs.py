@@ -72,6 +72,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/applying.md",
         "docs/immutable-fields.md",
         "docs/deleting-data.md",
+        "docs/other-writers.md",
         "docs/performance.md",
         "docs/runbooks/*.md",
         "charts/*/README.md",

@@ -564,6 +564,30 @@ spec:
                       description: Name of the Helm release.
                       maxLength: 253
                       type: string
+                    kept:
+                      description: Fields that its rollback leaves as they are, because Kubernetes does not let them return.
+                      items:
+                        description: A field that a rollback leaves as it is, because the API server refuses its earlier
+                          value.
+                        properties:
+                          field:
+                            description: Path of the field.
+                            maxLength: 256
+                            type: string
+                          object:
+                            description: Kind and name.
+                            maxLength: 320
+                            type: string
+                          value:
+                            description: The value, if it is a size.
+                            maxLength: 32
+                            type: string
+                        required:
+                        - object
+                        - field
+                        type: object
+                      maxItems: 32
+                      type: array
                     made:
                       description: All Helm revisions that this promotion created or is about to create, recorded before
                         Helm starts. Any other revision was created by somebody else.
@@ -1171,7 +1195,8 @@ spec:
                           description: 'Deleted: its data is deleted. NotAllowed: it would be, so the promotion does not
                             start. Allowed: spec.deleteData of the release names it, but it is not in what runs. Kept:
                             its data stays in the cluster. Removed: it holds no data. With ByRollback: the same, if the
-                            release is rolled back.'
+                            release is rolled back. FieldsRemoved: the object stays, without the fields in detail, which
+                            others have added.'
                           enum:
                           - NotAllowed
                           - Deleted
@@ -1179,6 +1204,7 @@ spec:
                           - DeletedByRollback
                           - Kept
                           - KeptByRollback
+                          - FieldsRemoved
                           - Removed
                           - RemovedByRollback
                           type: string
@@ -2234,6 +2260,31 @@ spec:
                             description: Name of the Helm release.
                             maxLength: 253
                             type: string
+                          kept:
+                            description: Fields that its rollback leaves as they are, because Kubernetes does not let
+                              them return.
+                            items:
+                              description: A field that a rollback leaves as it is, because the API server refuses its
+                                earlier value.
+                              properties:
+                                field:
+                                  description: Path of the field.
+                                  maxLength: 256
+                                  type: string
+                                object:
+                                  description: Kind and name.
+                                  maxLength: 320
+                                  type: string
+                                value:
+                                  description: The value, if it is a size.
+                                  maxLength: 32
+                                  type: string
+                              required:
+                              - object
+                              - field
+                              type: object
+                            maxItems: 32
+                            type: array
                           made:
                             description: All Helm revisions that this promotion created or is about to create, recorded
                               before Helm starts. Any other revision was created by somebody else.

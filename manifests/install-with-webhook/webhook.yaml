@@ -1282,12 +1282,23 @@ webhooks:
             )
         )
         ? 'lockflight.dev/break-glass' in (
-          object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
-        )
+            object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+          )
+          || 'lockflight.dev/break-glass-keys' in (
+            object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+          )
       : 'lockflight-break-glass' in (request.userInfo.?groups.orValue([]))
         && (
-          object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
-        )[?'lockflight.dev/break-glass'].orValue('') != (request.userInfo.?username.orValue(''))
+          (
+            (
+              request.resource.resource
+              + (request.resource.group == '' ? '' : '.' + request.resource.group)
+            ) in ['secrets', 'configmaps']
+          )
+          || (
+            object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+          )[?'lockflight.dev/break-glass'].orValue('') != (request.userInfo.?username.orValue(''))
+        )
     name: stamp-needed
   - expression: |-
       ![request.resource.resource, '*'].exists(r,

@@ -206,6 +206,8 @@ async def operator(
                 plan_retry=timedelta(seconds=settings.plan_retry_seconds),
                 secrets_key=settings.secrets_key_file.read_bytes() if settings.secrets_key_file else b"",
                 controllers=guard.subjects(),
+                writers=guard.writers,
+                profile_writers=tuple(line for profile in guard.active_profiles() for line in profile.lines),
                 additions=guard.additions(),
                 break_glass=guard.break_glass.group,
                 guarded=frozenset(map(Tier, guard.tiers("Deny"))),

@@ -69,6 +69,9 @@ func (a *applier) one(target *resource.Info) error {
 			return err
 		}
 	}
+	if err := leaveFilled(target); err != nil {
+		return err
+	}
 	refusal := serverSide(target)
 	switch {
 	case refusal == nil:

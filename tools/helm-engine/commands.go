@@ -77,6 +77,7 @@ func upgrade(s *session, args []string) (string, error) {
 	flags := newFlags()
 	files := valuesFlag(flags)
 	readImages := imagesFlags(flags)
+	kept := keepFlag(flags)
 	flags.BoolVar(&client.Install, "install", false, "")
 	flags.BoolVar(&client.ResetValues, "reset-values", false, "")
 	flags.StringToStringVar(&client.Labels, "labels", nil, "")
@@ -112,7 +113,10 @@ func upgrade(s *session, args []string) (string, error) {
 		if err != nil {
 			return err
 		}
-		return s.approve(objects)
+		if err := s.approve(objects); err != nil {
+			return err
+		}
+		return kept.inUpgrade(configuration.KubeClient.(*kubeClient), rendered)
 	}
 	configuration.KubeClient.(*kubeClient).rendering, revisions.onlyRecorded = true, false
 	ctx, end := s.rendering(revisions)
@@ -192,9 +196,12 @@ func rollback(s *session, args []string) (string, error) {
 	flags.StringVar((*string)(&client.WaitStrategy), "wait", string(kube.HookOnlyStrategy), "")
 	flags.BoolVar(&client.WaitForJobs, "wait-for-jobs", false, "")
 	flags.DurationVar(&client.Timeout, "timeout", 5*time.Minute, "")
-	if _, err := s.parse(flags, args, 2, configuration); err != nil {
+	kept := keepFlag(flags)
+	revisions, err := s.parse(flags, args, 2, configuration)
+	if err != nil {
 		return "", err
 	}
+	revisions.approve = kept.inRevision
 	client.WaitOptions = s.waitOptions()
 	version, err := strconv.Atoi(flags.Arg(1))
 	if err != nil {

@@ -84,6 +84,9 @@ spec:
   - name: operation
     expression: |-
       {'CREATE': 'create', 'UPDATE': 'update', 'DELETE': 'delete', 'CONNECT': 'connect'}[request.operation]
+  - name: base
+    expression: |-
+      request.resource.resource + (request.resource.group == '' ? '' : '.' + request.resource.group)
   - name: subresource
     expression: |-
       request.?subResource.orValue('')
@@ -118,6 +121,52 @@ spec:
       variables.deployer
       || variables.user.startsWith('system:serviceaccount:')
         && variables.user.endsWith(':lockflight-deployer-' + variables.place)
+  - name: hasKeys
+    expression: |-
+      variables.base in ['secrets', 'configmaps']
+  - name: marksBefore
+    expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
+  - name: keysBefore
+    expression: |-
+      variables.marksBefore[?'lockflight.dev/break-glass-keys'].orValue('').split(',')
+  - name: keysUnknown
+    expression: |-
+      'lockflight.dev/break-glass' in variables.marksBefore
+      && !('lockflight.dev/break-glass-keys' in variables.marksBefore)
+  - name: keysWritten
+    expression: |-
+      (
+        dyn(object.?data.orValue({})).filter(k,
+          !(oldObject != null && k in oldObject.?data.orValue({}) && oldObject.data[k] == object.data[k])
+          || variables.keysUnknown
+          || k in variables.keysBefore
+        )
+        + dyn(object.?binaryData.orValue({})).filter(k,
+          !(
+            oldObject != null
+            && k in oldObject.?binaryData.orValue({})
+            && oldObject.binaryData[k] == object.binaryData[k]
+          )
+          || variables.keysUnknown
+          || k in variables.keysBefore
+        )
+      ).map(k, string(k)).sort().join(',')
+  - name: keysLeft
+    expression: |-
+      (
+        dyn(object.?data.orValue({})).filter(k,
+          (oldObject != null && k in oldObject.?data.orValue({}) && oldObject.data[k] == object.data[k])
+          && k in variables.keysBefore
+        )
+        + dyn(object.?binaryData.orValue({})).filter(k,
+          (
+            oldObject != null
+            && k in oldObject.?binaryData.orValue({})
+            && oldObject.binaryData[k] == object.binaryData[k]
+          )
+          && k in variables.keysBefore
+        )
+      ).map(k, string(k)).sort().join(',')
   mutations:
   - patchType: JSONPatch
     jsonPatch:
@@ -125,17 +174,45 @@ spec:
         variables.subresource != '' ? []
         : variables.applies
           ? (
-            'lockflight.dev/break-glass' in (
-                object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
-              )
-              ? [
+              'lockflight.dev/break-glass' in (
+                  object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+                )
+                ? [
+                  JSONPatch{
+                    op: 'remove', path: '/metadata/annotations/'
+                    + jsonpatch.escapeKey('lockflight.dev/break-glass')
+                  }
+                ]
+              : []
+            )
+            + (
+              !variables.hasKeys
+                  || !(
+                    'lockflight.dev/break-glass-keys' in (
+                      object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+                    )
+                  )
+                ? []
+              : variables.keysLeft == ''
+                ? (
+                  'lockflight.dev/break-glass-keys' in (
+                      object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+                    )
+                    ? [
+                      JSONPatch{
+                        op: 'remove', path: '/metadata/annotations/'
+                        + jsonpatch.escapeKey('lockflight.dev/break-glass-keys')
+                      }
+                    ]
+                  : []
+                )
+              : [
                 JSONPatch{
-                  op: 'remove', path: '/metadata/annotations/'
-                  + jsonpatch.escapeKey('lockflight.dev/break-glass')
+                  op: 'add', path: '/metadata/annotations/'
+                  + jsonpatch.escapeKey('lockflight.dev/break-glass-keys'), value: variables.keysLeft
                 }
               ]
-            : []
-          )
+            )
         : !variables.glassBroken ? []
         : (
             object.metadata.?annotations.orValue(null) != null ? []
@@ -147,6 +224,16 @@ spec:
               + jsonpatch.escapeKey('lockflight.dev/break-glass'), value: variables.user
             }
           ]
+          + (
+            variables.hasKeys
+              ? [
+                JSONPatch{
+                  op: 'add', path: '/metadata/annotations/'
+                  + jsonpatch.escapeKey('lockflight.dev/break-glass-keys'), value: variables.keysWritten
+                }
+              ]
+            : []
+          )
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

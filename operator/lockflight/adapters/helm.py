@@ -1,6 +1,7 @@
 """Implements the Helm port with helm 4 commands, as the namespace's virtual deployer."""
 
 import asyncio
+import json
 import re
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
@@ -514,7 +515,9 @@ def _engine_args(options: ApplyOptions, apis: str) -> Sequence[str]:
     """``apis`` is a digest: when it changes, the engine reads the cluster's APIs again."""
     ignore = ("--ignore-unknown-fields",) if options.ignore_unknown_fields else ()
     deletions = (f"--may-delete={name}" for name in options.may_delete)
-    return (f"--apis={apis}", *ignore, *deletions, *(f"--no-wait-for={pattern}" for pattern in options.no_wait_for))
+    kept = (f"--keep={json.dumps(each.for_engine)}" for each in options.kept)
+    unawaited = (f"--no-wait-for={pattern}" for pattern in options.no_wait_for)
+    return (f"--apis={apis}", *ignore, *deletions, *kept, *unawaited)
 
 
 def _labels(labels: Mapping[str, str]) -> Sequence[str]:

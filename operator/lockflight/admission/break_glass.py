@@ -21,6 +21,7 @@ from lockflight.admission.writers import DEFAULT, GROUP_TOKEN, LONGEST_TOKEN, Gu
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
     BREAK_GLASS_ANNOTATIONS,
+    BREAK_GLASS_KEYS_ANNOTATION,
     BREAK_GLASS_REASON_ANNOTATION,
     BREAK_GLASS_UNTIL_ANNOTATION,
     ENVIRONMENT_LABEL,
@@ -127,13 +128,45 @@ _STAMP_OPENING = (
     f"[JSONPatch{{op: 'remove', path: {_annotation_path(BREAK_GLASS_ANNOTATION)}}}] : []"
 )
 
+
+def _keys_where(condition: str) -> str:
+    """CEL: the keys ``k`` of the object's data that fulfill a condition. In it, SAME says that ``k`` is unchanged."""
+    lists = []
+    for field in ("data", "binaryData"):
+        old, new = f"oldObject.?{field}.orValue({{}})", f"object.?{field}.orValue({{}})"
+        same = f"(oldObject != null && k in {old} && oldObject.{field}[k] == object.{field}[k])"
+        lists.append(f"dyn({new}).filter(k, {condition.replace('SAME', same)})")
+    return f"({' + '.join(lists)}).map(k, string(k)).sort().join(',')"
+
+
+_KEYS = literal(BREAK_GLASS_KEYS_ANNOTATION)
+_MARK_VARIABLES = {
+    **VARIABLES,
+    "hasKeys": "variables.base in ['secrets', 'configmaps']",
+    "marksBefore": "oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})",
+    "keysBefore": f"variables.marksBefore[?{_KEYS}].orValue('').split(',')",
+    # Earlier versions only marked the object, so any of its keys may have been written.
+    "keysUnknown": f"{literal(BREAK_GLASS_ANNOTATION)} in variables.marksBefore && !({_KEYS} in variables.marksBefore)",
+    "keysWritten": _keys_where("!SAME || variables.keysUnknown || k in variables.keysBefore"),
+    "keysLeft": _keys_where("SAME && k in variables.keysBefore"),
+}
+
+
+def _set(annotation: str, value: str) -> str:
+    return f"[JSONPatch{{op: 'add', path: {_annotation_path(annotation)}, value: {value}}}]"
+
+
+def _remove(annotation: str) -> str:
+    path = _annotation_path(annotation)
+    return f"({literal(annotation)} in {ANNOTATIONS} ? [JSONPatch{{op: 'remove', path: {path}}}] : [])"
+
+
 _STAMP_OBJECT = (
-    "variables.subresource != '' ? [] : variables.applies ? "
-    f"({literal(BREAK_GLASS_ANNOTATION)} in {ANNOTATIONS} ? "
-    f"[JSONPatch{{op: 'remove', path: {_annotation_path(BREAK_GLASS_ANNOTATION)}}}] : []) : "
-    "!variables.glassBroken ? [] : "
-    f"{ADD_ANNOTATIONS} + "
-    f"[JSONPatch{{op: 'add', path: {_annotation_path(BREAK_GLASS_ANNOTATION)}, value: variables.user}}]"
+    f"variables.subresource != '' ? [] : variables.applies ? {_remove(BREAK_GLASS_ANNOTATION)} + "
+    f"(!variables.hasKeys || !({_KEYS} in {ANNOTATIONS}) ? [] : variables.keysLeft == '' ? "
+    f"{_remove(BREAK_GLASS_KEYS_ANNOTATION)} : {_set(BREAK_GLASS_KEYS_ANNOTATION, 'variables.keysLeft')}) : "
+    f"!variables.glassBroken ? [] : {ADD_ANNOTATIONS} + {_set(BREAK_GLASS_ANNOTATION, 'variables.user')} + "
+    f"(variables.hasKeys ? {_set(BREAK_GLASS_KEYS_ANNOTATION, 'variables.keysWritten')} : [])"
 )
 
 
@@ -162,7 +195,7 @@ def policies(guard: Guard = DEFAULT) -> Iterator[tuple[str, list[dict[str, Any]]
             "stamp-break-glass",
             "Marks objects written during break-glass access. The next write by the deployer removes the mark.",
             marked,
-            VARIABLES,
+            _MARK_VARIABLES,
             _STAMP_OBJECT,
             denied(guard),
         ),

@@ -17,6 +17,7 @@ from lockflight.admission.guard import INSTANT
 from lockflight.admission.people import LISTS, PeopleList
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
+    BREAK_GLASS_KEYS_ANNOTATION,
     BREAK_GLASS_UNTIL_ANNOTATION,
     CREATOR_ANNOTATION,
     CREATOR_GROUPS_ANNOTATION,
@@ -173,7 +174,7 @@ def _opening(request: Request, _: Installation) -> Patch:
 
 def _mark(request: Request, installation: Installation) -> Patch:
     if request.by_deployer:
-        return _unmark(request.new)
+        return _unmark(request.new) + _mark_keys(request)
     until = _annotation(request.namespace_object, BREAK_GLASS_UNTIL_ANNOTATION)
     managed = _at(request.new, "metadata", "managedFields", default=[])
     times = [_at(request.new, "metadata", "creationTimestamp", default="")]
@@ -185,7 +186,28 @@ def _mark(request: Request, installation: Installation) -> Patch:
         # The API server writes times in the format of ``until``, so they can be compared as text.
         and all(time < until for time in times)
     )
-    return _annotate(request.new, {BREAK_GLASS_ANNOTATION: request.user}) if is_open else []
+    return _annotate(request.new, {BREAK_GLASS_ANNOTATION: request.user}) + _mark_keys(request) if is_open else []
+
+
+def _mark_keys(request: Request) -> Patch:
+    """List the keys that break-glass access has written, until the deployer has changed or removed them."""
+    if request.new.get("apiVersion") != "v1" or request.new.get("kind") not in ("Secret", "ConfigMap"):
+        return []
+    name, path = BREAK_GLASS_KEYS_ANNOTATION, _annotation_path(BREAK_GLASS_KEYS_ANNOTATION)
+    marks, listed = _at(request.old, "metadata", "annotations", default={}), _annotation(request.old, name).split(",")
+    is_same = {
+        key: _at(request.old, data, default={}).get(key) == value
+        for data in ("data", "binaryData")
+        for key, value in _at(request.new, data, default={}).items()
+    }
+    if not request.by_deployer:
+        are_unknown = BREAK_GLASS_ANNOTATION in marks and name not in marks
+        keys = [key for key in is_same if not is_same[key] or are_unknown or key in listed]
+    elif name not in _at(request.new, "metadata", "annotations", default={}):
+        return []
+    elif not (keys := [key for key in is_same if is_same[key] and key in listed]):
+        return [{"op": "remove", "path": path}]
+    return [{"op": "add", "path": path, "value": ",".join(sorted(keys))}]
 
 
 def _guard_of(namespace: Object | None) -> list[str]:

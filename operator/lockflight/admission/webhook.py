@@ -15,7 +15,7 @@ from lockflight.admission.manifest import ANNOTATIONS, OPERATOR, PREFIX, Check, 
 from lockflight.admission.people import LISTS, PeopleList
 from lockflight.admission.stamps import MARK
 from lockflight.admission.writers import GROUP_TOKEN, ROOT_TOKEN
-from lockflight.api.common import BREAK_GLASS_ANNOTATION, GROUP, STAMP_WEBHOOK
+from lockflight.api.common import BREAK_GLASS_ANNOTATION, BREAK_GLASS_KEYS_ANNOTATION, GROUP, STAMP_WEBHOOK
 
 _TIMEOUT_SECONDS: Final = 3
 """Behind a firewall that drops packets, each call takes this long."""
@@ -39,8 +39,9 @@ _NEEDED: Final[Mapping[str, str]] = {
         f"variables.until == '' && {_MARK} in variables.annotations"
     ),
     MARK: (
-        f"variables.applies ? {_MARK} in {ANNOTATIONS} : "
-        f"'{GROUP_TOKEN}' in variables.groups && {ANNOTATIONS}[?{_MARK}].orValue('') != variables.user"
+        f"variables.applies ? {_MARK} in {ANNOTATIONS} || {literal(BREAK_GLASS_KEYS_ANNOTATION)} in {ANNOTATIONS} : "
+        f"'{GROUP_TOKEN}' in variables.groups && "
+        f"(variables.hasKeys || {ANNOTATIONS}[?{_MARK}].orValue('') != variables.user)"
     ),
     "stamp-guard-changes": f"variables.now != variables.expected && variables.user != {literal(OPERATOR)}",
     connector.STAMP: connector.STAMP_NEEDED,

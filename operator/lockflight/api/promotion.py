@@ -40,7 +40,7 @@ from lockflight.api.deployer import ToolStatus
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
 from lockflight.api.removals import Removals
-from lockflight.api.replacing import MAX_REPLACED, KindAndName
+from lockflight.api.replacing import MAX_REPLACED, KeptField, KindAndName
 from lockflight.api.restored import Restorable
 from lockflight.api.running import RunningComponents
 
@@ -269,6 +269,9 @@ class ComponentStatus(Schema):
     state: Annotated[str, Field(max_length=32)] = Field(description="State in Helm's storage.")
     message: Annotated[str, Field(max_length=2048)] = Field("", description="Error message of Helm.")
     tool: ToolStatus | None = Field(None, description="With Argo CD or Flux: the tool's object and the artifact.")
+    kept: Annotated[tuple[KeptField, ...], Field(max_length=MAX_REPLACED)] | None = Field(
+        None, description="Fields that its rollback leaves as they are, because Kubernetes does not let them return."
+    )
 
     @property
     def numbers(self) -> tuple[int, ...]:

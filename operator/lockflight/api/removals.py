@@ -26,6 +26,7 @@ class Effect(StrEnum):
     DELETED_BY_ROLLBACK = "DeletedByRollback"
     KEPT = "Kept"
     KEPT_BY_ROLLBACK = "KeptByRollback"
+    FIELDS_REMOVED = "FieldsRemoved"
     REMOVED = "Removed"
     REMOVED_BY_ROLLBACK = "RemovedByRollback"
 
@@ -39,7 +40,8 @@ class Removal(Schema):
     effect: Effect = Field(
         description="Deleted: its data is deleted. NotAllowed: it would be, so the promotion does not start. Allowed: "
         "spec.deleteData of the release names it, but it is not in what runs. Kept: its data stays in the "
-        "cluster. Removed: it holds no data. With ByRollback: the same, if the release is rolled back."
+        "cluster. Removed: it holds no data. With ByRollback: the same, if the release is rolled back. "
+        "FieldsRemoved: the object stays, without the fields in detail, which others have added."
     )
     detail: Annotated[str, Field(max_length=MAX_DETAIL)] | None = Field(
         None, description="Which data, if it is not the object itself, such as keys or volumes."

@@ -29,6 +29,18 @@ class Replacement(StrEnum):
     ALLOWED = "Allowed"
     NOT_ALLOWED = "NotAllowed"
     NEVER = "Never"
+    KEPT = "Kept"
+
+
+class KeptField(Schema):
+    """A field that a rollback leaves as it is, because the API server refuses its earlier value."""
+
+    object: Annotated[str, Field(max_length=320)] = Field(description="Kind and name.")
+    field: Annotated[str, Field(max_length=MAX_FIELD_LENGTH)] = Field(description="Path of the field.")
+    value: Annotated[str, Field(max_length=32)] | None = Field(None, description="The value, if it is a size.")
+
+    def __str__(self) -> str:
+        return f"{self.field}{f' ({self.value})' if self.value else ''} of {self.object.replace('/', ' ', 1)}"
 
 
 class ImmutableChange(Schema):
@@ -40,7 +52,8 @@ class ImmutableChange(Schema):
     )
     replacement: Replacement = Field(
         description="Allowed: the object is deleted and created again. NotAllowed: the promotion does not start, "
-        "because spec.replace of the release does not name the object. Never: the object holds data."
+        "because spec.replace of the release does not name the object. Never: the object holds data. Kept: the "
+        "rollback leaves these fields as they are."
     )
 
     @property

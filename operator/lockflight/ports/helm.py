@@ -8,6 +8,7 @@ from typing import Any, Final, Protocol
 
 from lockflight.policy.plans.approved_objects import NOTHING_APPROVED, ApprovedObjects
 from lockflight.policy.plans.cluster_scoped import ClusterKinds
+from lockflight.policy.plans.one_way import KeptValue
 from lockflight.policy.terms.plan import Revision
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import PortError
@@ -43,6 +44,8 @@ class ApplyOptions:
     """Patterns of the form KIND/NAME for objects that need not become ready."""
     may_delete: tuple[str, ...] = ()
     """The only objects with data that the Helm engine deletes, as ``spec.deleteData`` of a Release names them."""
+    kept: tuple[KeptValue, ...] = ()
+    """For a rollback: what is applied and recorded instead of the fields that cannot return."""
 
 
 DEFAULT_OPTIONS: Final = ApplyOptions()

@@ -164,6 +164,9 @@ def about_namespaces(world: World) -> Requests:
         "close": partial(send, "incident", "PATCH", NAMESPACE, annotated({UNTIL: None, REASON: None})),
         "write": partial(send, "glass", "POST", CONFIGMAPS, configmap()),
         "write as another": partial(send, "glass", "PATCH", marked, annotated({MARK: "bob"}, **data)),
+        "add keys": partial(send, "glass", "PATCH", marked, {"data": {"c": "d"}, "binaryData": {"b": "eA=="}}),
+        "hide the keys": partial(send, "glass", "PATCH", marked, annotated({f"{MARK}-keys": None})),
+        "deploy beside it": partial(send, "admin", "PATCH", marked, {"data": {"c": "d"}}, as_user=DEPLOYER),
         "write a lease": partial(send, "admin", "POST", leases, lease, **both),
         "write while closed": partial(send, "admin", "POST", bindings, binding, **both),
         "write where unguarded": partial(send, "glass", "POST", "/api/v1/namespaces/default/configmaps", configmap()),
@@ -218,7 +221,18 @@ def test_the_webhook_stamps_exactly_like_the_policies(compared: Comparison, worl
     assert outcomes(compared.requests) == compared.by_policies
     accepted = json.dumps([outcome for outcome in compared.by_policies.values() if isinstance(outcome, dict)])
     # Otherwise both could agree by refusing everything.
-    for stamp in (CREATOR, EDITORS, GROUPS, MARK, CHANGED, "planDigest", "releaseDigest", "onBehalfOf", "step"):
+    for stamp in (
+        CREATOR,
+        EDITORS,
+        GROUPS,
+        MARK,
+        "a,b,c",
+        CHANGED,
+        "planDigest",
+        "releaseDigest",
+        "onBehalfOf",
+        "step",
+    ):
         assert f'"{stamp}"' in accepted
     names = {
         hook["name"].removesuffix(".lockflight.dev") for hook in world.send("admin", "GET", CONFIGURATION)["webhooks"]

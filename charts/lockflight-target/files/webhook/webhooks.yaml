@@ -96,12 +96,23 @@ webhooks:
             )
         )
         ? 'lockflight.dev/break-glass' in (
-          object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
-        )
+            object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+          )
+          || 'lockflight.dev/break-glass-keys' in (
+            object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+          )
       : 'LOCKFLIGHT_BREAK_GLASS_GROUP' in (request.userInfo.?groups.orValue([]))
         && (
-          object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
-        )[?'lockflight.dev/break-glass'].orValue('') != (request.userInfo.?username.orValue(''))
+          (
+            (
+              request.resource.resource
+              + (request.resource.group == '' ? '' : '.' + request.resource.group)
+            ) in ['secrets', 'configmaps']
+          )
+          || (
+            object.metadata.?annotations.orValue(null) != null ? object.metadata.annotations : {}
+          )[?'lockflight.dev/break-glass'].orValue('') != (request.userInfo.?username.orValue(''))
+        )
   - name: not-excluded
     expression: |-
       ![request.resource.resource, '*'].exists(r,

@@ -1720,11 +1720,13 @@ spec:
                             description: 'Allowed: the object is deleted and created
                               again. NotAllowed: the promotion does not start, because
                               spec.replace of the release does not name the object.
-                              Never: the object holds data.'
+                              Never: the object holds data. Kept: the rollback leaves
+                              these fields as they are.'
                             enum:
                             - Allowed
                             - NotAllowed
                             - Never
+                            - Kept
                             type: string
                         required:
                         - object
@@ -1755,7 +1757,8 @@ spec:
                               spec.deleteData of the release names it, but it is not
                               in what runs. Kept: its data stays in the cluster. Removed:
                               it holds no data. With ByRollback: the same, if the
-                              release is rolled back.'
+                              release is rolled back. FieldsRemoved: the object stays,
+                              without the fields in detail, which others have added.'
                             enum:
                             - NotAllowed
                             - Deleted
@@ -1763,6 +1766,7 @@ spec:
                             - DeletedByRollback
                             - Kept
                             - KeptByRollback
+                            - FieldsRemoved
                             - Removed
                             - RemovedByRollback
                             type: string

@@ -607,6 +607,31 @@ spec:
                       description: Name of the Helm release.
                       maxLength: 253
                       type: string
+                    kept:
+                      description: Fields that its rollback leaves as they are, because
+                        Kubernetes does not let them return.
+                      items:
+                        description: A field that a rollback leaves as it is, because
+                          the API server refuses its earlier value.
+                        properties:
+                          field:
+                            description: Path of the field.
+                            maxLength: 256
+                            type: string
+                          object:
+                            description: Kind and name.
+                            maxLength: 320
+                            type: string
+                          value:
+                            description: The value, if it is a size.
+                            maxLength: 32
+                            type: string
+                        required:
+                        - object
+                        - field
+                        type: object
+                      maxItems: 32
+                      type: array
                     made:
                       description: All Helm revisions that this promotion created
                         or is about to create, recorded before Helm starts. Any other
@@ -1253,7 +1278,8 @@ spec:
                             spec.deleteData of the release names it, but it is not
                             in what runs. Kept: its data stays in the cluster. Removed:
                             it holds no data. With ByRollback: the same, if the release
-                            is rolled back.'
+                            is rolled back. FieldsRemoved: the object stays, without
+                            the fields in detail, which others have added.'
                           enum:
                           - NotAllowed
                           - Deleted
@@ -1261,6 +1287,7 @@ spec:
                           - DeletedByRollback
                           - Kept
                           - KeptByRollback
+                          - FieldsRemoved
                           - Removed
                           - RemovedByRollback
                           type: string
@@ -2377,6 +2404,31 @@ spec:
                             description: Name of the Helm release.
                             maxLength: 253
                             type: string
+                          kept:
+                            description: Fields that its rollback leaves as they are,
+                              because Kubernetes does not let them return.
+                            items:
+                              description: A field that a rollback leaves as it is,
+                                because the API server refuses its earlier value.
+                              properties:
+                                field:
+                                  description: Path of the field.
+                                  maxLength: 256
+                                  type: string
+                                object:
+                                  description: Kind and name.
+                                  maxLength: 320
+                                  type: string
+                                value:
+                                  description: The value, if it is a size.
+                                  maxLength: 32
+                                  type: string
+                              required:
+                              - object
+                              - field
+                              type: object
+                            maxItems: 32
+                            type: array
                           made:
                             description: All Helm revisions that this promotion created
                               or is about to create, recorded before Helm starts.

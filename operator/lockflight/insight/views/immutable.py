@@ -17,6 +17,8 @@ def describe_immutable(change: ImmutableChange) -> str:
     """The object, its fields, and what the promotion will do."""
     if change.replacement is Replacement.ALLOWED:
         outcome = f"it will be deleted and created again. {_CONSEQUENCES.get(change.kind, '')}".rstrip()
+    elif change.replacement is Replacement.KEPT:
+        outcome = "the rollback leaves them as they are, because Kubernetes does not let them return."
     elif change.replacement is Replacement.NOT_ALLOWED:
         outcome = f"the promotion will not start. To replace it, create a release with --replace {change.object}"
     else:

@@ -111,6 +111,11 @@ def guard_settings(labels: Mapping[str, str], annotations: Mapping[str, str]) ->
     return frozenset(settings | {f"{_WRITER}={line}" for line in writers if line} | set(tool_settings(annotations)))
 
 
+def writer_lines(settings: frozenset[str]) -> list[str]:
+    """The lines of the annotation among the settings of a namespace."""
+    return sorted(setting.removeprefix(f"{_WRITER}=") for setting in settings if setting.startswith(f"{_WRITER}="))
+
+
 def tool_settings(annotations: Mapping[str, str]) -> list[str]:
     """The setting that lets the account of Argo CD or Flux write, if there is one, as a field of one line."""
     value = annotations.get(TOOL_NAMESPACE_ANNOTATION)

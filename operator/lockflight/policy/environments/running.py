@@ -63,6 +63,14 @@ class TargetHistory:
         own = (each for each in deployed if each.promotion_uid)
         return tuple(self._component(each, has_failed=each.promotion_uid in unverified) for each in own)[:MAX_RUNNING]
 
+    def in_place(self, helm_release: str) -> tuple[Revision, ...]:
+        """The revisions whose objects may be live, oldest first. One that has failed may have stopped anywhere."""
+        own = sorted((each for each in self.revisions if each.helm_release == helm_release), key=lambda r: r.revision)
+        deployed = [each.revision for each in own if each.status is HelmStatus.DEPLOYED]
+        # A failed rollback supersedes the revision that it was to replace.
+        replaced = [each.revision for each in own if each.version != own[-1].version]
+        return tuple(each for each in own if each.revision >= max(deployed or replaced, default=0))
+
     def _component(self, revision: Revision, *, has_failed: bool) -> RunningComponent:
         release = next(iter(self.releases.by_labels.get((revision.version, revision.release_digest), ())), None)
         is_verified = not has_failed and self.is_verified(revision)

@@ -12,7 +12,7 @@ from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.difference import join_names
-from lockflight.policy.plans.immutable import describe_obstacle
+from lockflight.policy.plans.immutable import describe_obstacle, describe_outcomes
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, deployer_user
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
@@ -114,8 +114,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if obstacle is not None:
         return waiting(reasons.IMMUTABLE_FIELD, obstacle, now + RECHECK_INTERVAL)
     bound = f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {s.stack}"
-    replaces = f"replaces {join_names(map(str, s.immutable), 5)}" if s.immutable else ""
-    return passed("; ".join(filter(None, (bound, replaces, deleted_data(s.removals)))))
+    return passed("; ".join(filter(None, (bound, *describe_outcomes(s.immutable), deleted_data(s.removals)))))
 
 
 def _canary_problem(inputs: GateInput, plan: Plan) -> str:

@@ -203,6 +203,14 @@ def manager_of(live: Mapping[str, Any], path: Path) -> str:
     return max(owners, default=("", ""))[1]
 
 
+def is_deployers_field(live: Mapping[str, Any], path: Path) -> bool:
+    """Whether the deployer has applied the field, so that a manifest without it removes it."""
+    return any(
+        entry.get("manager") in FIELD_MANAGERS.values() and _keys(entry.get("fieldsV1") or {}, live, path) is not None
+        for entry in _managed_entries(live)
+    )
+
+
 def autoscaled(live: Mapping[str, Any]) -> bool:
     """Whether an autoscaler or the controller of a canary controls the number of replicas."""
     return any(

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from lockflight.api.address import namespace_in
+from lockflight.api.common import BREAK_GLASS_KEYS_ANNOTATION
 from lockflight.api.environment_rules import DriftField, DriftObject
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
@@ -63,6 +64,7 @@ _HELMS_METADATA: Final = frozenset(
         "meta.helm.sh/release-name",
         "meta.helm.sh/release-namespace",
         BREAK_GLASS_WRITER_ANNOTATION,
+        BREAK_GLASS_KEYS_ANNOTATION,
     }
 )
 
@@ -169,6 +171,11 @@ def all_differences(desired: Mapping[str, Any], live: Mapping[str, Any]) -> Iter
     yield from _walk(_chart_fields(desired), _chart_fields(live), (), _manifest_matches, additions=False)
     for path in added_by_others(desired, live):
         yield path, ABSENT, _at(live, path)
+
+
+def fulfills(live: Any, desired: Any) -> bool:
+    """Whether the value of a live field has all that the manifest's has. It may have defaults besides."""
+    return next(_walk(desired, live, (), _manifest_matches, additions=False), None) is None
 
 
 def live_changes(before: Mapping[str, Any], now: Mapping[str, Any]) -> Iterator[Pair]:

@@ -46,6 +46,7 @@ _ASSIGNED: Final[Mapping[str, tuple[str, ...]]] = {"PersistentVolumeClaim": ("vo
 """Fields of a spec that charts look up, so that a plan lacks them although they stay."""
 _NO_CONTENT: Final = frozenset({"apiVersion", "kind", "metadata", "status"})
 _ABSENT: Final = object()
+_REPLACEABLE: Final = (Replacement.ALLOWED, Replacement.NOT_ALLOWED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,8 +119,8 @@ def allowed_replacements(
 def immutable_change(candidate: Candidate, refused: Sequence[str], allowed: Collection[str]) -> ImmutableChange:
     """The result for an object whose update the API server refuses because of the ``refused`` fields."""
     name = kind_and_name(candidate.obj)
-    # For some kinds, the API server only names the spec.
-    precise = [field for field in refused if field not in ("", "spec")] or candidate.fields
+    # For some kinds, the API server only names the spec, or the status that it would no longer fit.
+    precise = [f for f in refused if f not in ("", "spec") and not f.startswith("status.")] or candidate.fields
     replacement = Replacement.ALLOWED if name in allowed else Replacement.NOT_ALLOWED
     return ImmutableChange(
         object=name,
@@ -136,15 +137,23 @@ def describe_obstacle(changes: Sequence[ImmutableChange]) -> str | None:
     if never:
         parts.append(
             f"the release changes immutable fields of {join_names(map(str, never), 5)}, which is never replaced, "
-            "because its data would be lost: create a release that keeps these fields"
+            "because its data would be lost: create a release that keeps these fields as they are in the cluster, "
+            "where a rollback may have left a later value"
         )
     if unnamed:
-        options = " ".join(f"--replace {change.object}" for change in changes if change not in never)
+        options = " ".join(f"--replace {change.object}" for change in changes if change.replacement in _REPLACEABLE)
         parts.append(
             f"the release changes immutable fields of {join_names(map(str, unnamed), 5)}: create a release that keeps "
             f"them, or one that may delete and create the objects again, with the options {options}"
         )
     return "; ".join(parts) or None
+
+
+def describe_outcomes(changes: Sequence[ImmutableChange]) -> Iterator[str]:
+    """What happens to the objects that are no obstacle."""
+    for replacement, verb in ((Replacement.ALLOWED, "replaces"), (Replacement.KEPT, "keeps fields of")):
+        if names := [str(change) for change in changes if change.replacement is replacement]:
+            yield f"{verb} {join_names(names, 5)}"
 
 
 def _identity(obj: Manifest, target: str) -> tuple[str, ...]:
@@ -201,7 +210,15 @@ def _changed_fields(before: Manifest, after: Manifest) -> Iterator[str]:
         specs = [spec for obj in (before, after) if isinstance(spec := obj.get("spec"), Mapping)]
         top = {*before, *after} - _NO_CONTENT - ({"spec"} if specs else set())
         paths = sorted({*top, *(f"spec.{key}" for spec in specs for key in spec)})
-    return (path for path in paths if _value(before, path) != _value(after, path))
+    yield from (path for path in paths if _value(before, path) != _value(after, path))
+    if kind == "CustomResourceDefinition" and _version_names(before) - _version_names(after):
+        # Objects may be stored in the version that goes.
+        yield "spec.versions"
+
+
+def _version_names(definition: Manifest) -> set[str]:
+    versions = _value(definition, "spec.versions")
+    return {str(_member(each, "name")) for each in versions} if isinstance(versions, list) else set()
 
 
 def _value(obj: Manifest, path: str) -> object:

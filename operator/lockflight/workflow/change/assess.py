@@ -64,6 +64,7 @@ from lockflight.workflow.gather.definitions import live_definitions, running_wit
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
 from lockflight.workflow.gather.snapshot import changes_with_debts, orphaned_promotions, possible_rehearsals
+from lockflight.workflow.plans.added_fields import find_removed_fields
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of
@@ -222,12 +223,15 @@ async def _assess_target(
     earlier = (*promotions, *orphaned_promotions(deps, stack, environment.metadata.name))
     tiers = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, stack)}
     running_revisions = () if isinstance(revisions, PlanProblem) else revisions
-    immutable = await find_immutable_changes(deps, release, planned, running_revisions, fresh=False)
     is_rollback = goes_back(running_version(running_revisions), release.spec.version)
+    immutable = await find_immutable_changes(
+        deps, release, planned, running_revisions, fresh=False, rollback=is_rollback
+    )
     action = Action.REMOVE if removes else Action.ROLLBACK if is_rollback else Action.DEPLOY
     removals = await find_removals(deps, release, planned, running_revisions, action, fresh=False)
     if isinstance(removals, PlanProblem):
         difference, removals = difference if isinstance(difference, str) else removals.message, ()
+    removals += await find_removed_fields(deps, environment, effective.spec, application, planned, running_revisions)
     facts = Facts(
         removals=removals,
         immutable=immutable,

@@ -428,7 +428,9 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
         return Gathered(replace(snapshot, plan=plan))
     data_labels = await read_data_classes(deps, target, plan.plan, fresh=read_again)
     if snapshot.promotion.status.execution is None:
-        immutable = await find_immutable_changes(deps, release, plan, revisions, fresh=read_again)
+        immutable = await find_immutable_changes(
+            deps, release, plan, revisions, fresh=read_again, rollback=_is_rollback(snapshot.promotion)
+        )
         snapshot = replace(snapshot, immutable=immutable, tool_problem=await find_tool_problem(deps, snapshot, plan))
         removals = await find_removals(deps, release, plan, revisions, snapshot.promotion.spec.action, fresh=read_again)
         snapshot = replace(snapshot, removals=removals)

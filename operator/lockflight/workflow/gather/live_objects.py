@@ -47,6 +47,7 @@ from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.policy.tools.objects import Site
 from lockflight.policy.tools.pins import deploying_tool, pin_differences
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError
+from lockflight.workflow.plans.writers import writers_in
 from lockflight.workflow.runtime.deps import Deps, ReadContext
 from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.runtime.store import Place
@@ -263,6 +264,7 @@ async def _compare_releases(
         live = {**live, **(await deps.target.live(namespace, tuple(refs), pods=False)).objects}
     results: list[tuple[Baseline, Sequence[Difference]]] = []
     for base, other, objects in recorded:
+        writers = writers_in(deps, namespace, spec, objects)
         fields = [other] if other is not None else []
         for obj in objects:
             ref = ref_of(obj, namespace)
@@ -271,7 +273,8 @@ async def _compare_releases(
                 continue
             if await _was_handed_over(deps, namespace, base.newest.helm_release, live[ref], revisions):
                 continue
-            found = await _compare_object(deps, namespace, base.newest.helm_release, obj, live[ref], spec)
+            expected = writers.with_allowed(obj, live[ref])
+            found = await _compare_object(deps, namespace, base.newest.helm_release, expected, live[ref], spec)
             fields += (replace(difference, ref=ref) for difference in found)
         results.append((base, fields))
     return results

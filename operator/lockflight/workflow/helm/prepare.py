@@ -8,18 +8,15 @@ from datetime import timedelta
 import structlog
 
 from lockflight.api.address import namespace_in
-from lockflight.api.profiles import PodAdditions
+from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.release import ChartComponent
-from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields
-from lockflight.policy.live.facts import assign_to_helm, is_temporary, ref_of
-from lockflight.policy.live.manifest_comparison import added
+from lockflight.policy.live.facts import assign_to_helm
 from lockflight.policy.plans.approved_objects import ApprovedObjects
 from lockflight.policy.plans.cluster_scoped import defined_apis
 from lockflight.policy.plans.difference import changed_objects
 from lockflight.policy.plans.stand_ins import SecretsRepeatedError, find_unapproved_difference
 from lockflight.policy.plans.values import MergedValues
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.digests import IgnoredFields
 from lockflight.policy.terms.plan import Footprint, HelmStatus, PlannedComponent, PlanProblem, Revision
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.helm import HelmJob, RenderError
@@ -27,6 +24,7 @@ from lockflight.workflow.gather.rule_objects import find_standard_change
 from lockflight.workflow.helm.run import PlannedRun
 from lockflight.workflow.plans.planning import render_job
 from lockflight.workflow.plans.rendering import Objects, footprint_of, render, render_twice
+from lockflight.workflow.plans.writers import read_removed_fields
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -139,18 +137,16 @@ async def reclaim_fields(
 ) -> None:
     """Take over fields that are not in Helm's manifest, before Helm applies the next one.
 
-    Fields in ``spec.drift.ignore`` and those that controllers write keep their owners. Raises PortError.
+    Fields in ``spec.drift.ignore`` and those of controllers and allowed writers keep their owners. Raises PortError.
     """
     history = [r for r in revisions if r.helm_release == helm_release]
     last_revision = max((r for r in history if r.status is HelmStatus.DEPLOYED), key=lambda r: r.revision, default=None)
     if last_revision is None:
         return
-    ignored = IgnoredFields(drift_ignored_fields(effective.spec) if effective is not None else ())
-    additions = accepted_additions(effective.spec if effective is not None else None, deps.options.additions)
     for pause in _PAUSES:
         await deps.clock.sleep(pause)
         try:
-            await _reclaim_once(deps, namespace, last_revision, ignored, additions)
+            await _reclaim_once(deps, namespace, last_revision, effective.spec if effective is not None else None)
         except ConflictError:
             # Somebody changed the object meanwhile: read it again.
             continue
@@ -160,17 +156,11 @@ async def reclaim_fields(
         return
 
 
-async def _reclaim_once(
-    deps: Deps, namespace: str, last_revision: Revision, ignored: IgnoredFields, additions: PodAdditions
-) -> None:
+async def _reclaim_once(deps: Deps, namespace: str, last_revision: Revision, spec: EnvironmentSpec | None) -> None:
     recorded = await deps.helm.recorded(namespace, last_revision.helm_release, last_revision.revision)
-    if recorded is None:
-        return
-    objects = {ref_of(obj, namespace): obj for obj in recorded.objects if not is_temporary(obj)}
-    live = (await deps.target.live(namespace, tuple(objects), pods=False)).objects if objects else {}
     writes = []
-    for ref, obj in live.items():
-        fields = assign_to_helm(obj, added(objects[ref], obj, ignored, additions))
+    for obj, paths in await read_removed_fields(deps, namespace, spec, recorded.objects if recorded else ()):
+        fields = assign_to_helm(obj, paths)
         if fields is not None:
             writes.append(deps.target.own_fields(namespace, obj, fields))
     await asyncio.gather(*writes)

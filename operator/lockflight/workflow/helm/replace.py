@@ -8,16 +8,25 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.common import format_duration
-from lockflight.api.promotion import ComponentStatus
+from lockflight.api.promotion import Action, ComponentStatus
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED
 from lockflight.policy.live.facts import has_pods
 from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.plans.approved_objects import ApprovedObjects, Manifest, Objects
-from lockflight.policy.plans.immutable import allowed_replacements, expected_objects, kind_and_name, revisions_in_place
+from lockflight.policy.plans.data_objects import has_keys
+from lockflight.policy.plans.immutable import (
+    allowed_replacements,
+    candidates,
+    expected_objects,
+    kind_and_name,
+    revisions_in_place,
+)
+from lockflight.policy.plans.one_way import is_replaced_to_return
 from lockflight.policy.plans.replacing import belongs_to, orphans_dependents, pods_in_the_way
 from lockflight.policy.terms.plan import PlannedComponent, deployer_user
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
+from lockflight.workflow.helm.carry_over import create_successor, discard_copy, set_keys_aside
 from lockflight.workflow.helm.deployers import stop_tools
 from lockflight.workflow.helm.run import PlannedRun, Run
 
@@ -31,36 +40,67 @@ class _NotReplacedError(Exception):
 
 async def replace_for_upgrade(run: PlannedRun, component: PlannedComponent, job: HelmJob) -> HelmResult | None:
     """Make way for the approved objects. Returns the failure, if any. Raises PortError."""
-    helm_release = component.helm_release
-    allowed, in_place = _allowed(run, helm_release), revisions_in_place(run.revisions, helm_release)
-    if not allowed or not in_place:
+    helm_release, goes_back = component.helm_release, run.promotion.spec.action is Action.ROLLBACK
+    allowed, in_place = may_replace(run, helm_release), revisions_in_place(run.revisions, helm_release)
+    if not (allowed or goes_back) or not in_place:
         return None
     running = await run.deps.helm.recorded(run.namespace, helm_release, in_place[0].revision)
     plan = run.planned.approved[component.name].of(job.revision)
     expected = tuple(
         expected_objects(job.approved.planned, plan, running.objects if running is not None else (), run.namespace)
     )
+    if goes_back:
+        allowed |= await _replaced_to_return(run, helm_release, expected)
     return await _replace_all(run, helm_release, expected, allowed)
 
 
 async def replace_for_rollback(run: Run, helm_release: str, revision: int) -> HelmResult | None:
     """Make way for the objects of an earlier revision. Returns the failure, if any. Raises PortError."""
-    allowed = _allowed(run, helm_release)
-    recorded = await run.deps.helm.recorded(run.namespace, helm_release, revision) if allowed else None
-    contents = run.contents_of(helm_release, revision)
-    if recorded is None or (contents and not recorded.has_contents(contents)):
-        # Helm refuses a revision that is missing or was edited.
-        return None
-    expected = tuple(expected_objects(recorded.objects, ApprovedObjects(), (), run.namespace))
+    expected = await recorded_objects(run, helm_release, revision)
+    allowed = may_replace(run, helm_release) | await _replaced_to_return(run, helm_release, expected)
     return await _replace_all(run, helm_release, expected, allowed)
 
 
-def _allowed(run: Run, helm_release: str) -> frozenset[str]:
+async def recorded_objects(run: Run, helm_release: str, revision: int) -> Objects:
+    """What a rollback to the revision applies. Helm refuses one that is missing or was edited. Raises PortError."""
+    recorded = await run.deps.helm.recorded(run.namespace, helm_release, revision)
+    contents = run.contents_of(helm_release, revision)
+    if recorded is None or (contents and not recorded.has_contents(contents)):
+        return ()
+    return tuple(expected_objects(recorded.objects, ApprovedObjects(), (), run.namespace))
+
+
+async def suspects_in_rollback(run: Run, helm_release: str, objects: Objects) -> Objects:
+    """Those of ``objects`` that the API server may refuse. Raises PortError."""
+    changed = candidates(objects, await _objects_in_effect(run, helm_release), run.namespace)
+    # A claim can also have grown without a release.
+    claims = (obj for obj in objects if obj.get("kind") == "PersistentVolumeClaim")
+    return tuple({id(obj): obj for obj in (*(each.obj for each in changed), *claims)}.values())
+
+
+def may_replace(run: Run, helm_release: str) -> frozenset[str]:
+    """The objects that releases allow to be replaced, and those whose replacement has begun."""
     begun = frozenset(_component(run, helm_release).replaced)
     if run.release is None:
         return begun
     releases = run.deps.store.siblings(run.release.metadata.namespace, run.application)
     return begun | allowed_replacements(run.release, run.revisions, releases.by_digest)
+
+
+async def _replaced_to_return(run: Run, helm_release: str, objects: Objects) -> frozenset[str]:
+    """The immutable ConfigMaps and Secrets among ``objects``, unless it is enough that they stay immutable."""
+    if not any(map(has_keys, objects)):
+        return frozenset()
+    running = (obj for each in await _objects_in_effect(run, helm_release) for obj in each)
+    kept = {field.object for field in _component(run, helm_release).kept or ()}
+    return frozenset(kind_and_name(obj) for obj in running if is_replaced_to_return(obj)) - kept
+
+
+async def _objects_in_effect(run: Run, helm_release: str) -> list[Objects]:
+    """Of each revision that may have left something. After a failed rollback, Helm counts none as deployed."""
+    deps, revisions = run.deps, run.component(helm_release).in_effect
+    recorded = [await deps.revision_cache.recorded(deps.helm, run.namespace, each) for each in revisions]
+    return [each.objects for each in recorded if each is not None]
 
 
 def _component(run: Run, helm_release: str) -> ComponentStatus:
@@ -74,7 +114,7 @@ async def _replace_all(run: Run, helm_release: str, objects: Objects, allowed: C
         if name not in allowed or obj.get("kind") in NEVER_REPLACED:
             continue
         try:
-            await _replace(run, helm_release, as_helm_applies(obj, helm_release, run.namespace), deadline)
+            await _replace(run, helm_release, as_helm_applies(obj, helm_release, run.namespace), objects, deadline)
         except _NotReplacedError as error:
             message = f"could not replace {name}: {error}"
             return HelmResult(HelmOutcome.FAILED, message, summary=message)
@@ -84,7 +124,7 @@ async def _replace_all(run: Run, helm_release: str, objects: Objects, allowed: C
     return None
 
 
-async def _replace(run: Run, helm_release: str, obj: Manifest, deadline: datetime) -> None:
+async def _replace(run: Run, helm_release: str, obj: Manifest, objects: Objects, deadline: datetime) -> None:
     target, name = run.deps.target, kind_and_name(obj)
     before = _component(run, helm_release).replaced
     refusal = await target.refused_update(run.namespace, obj)
@@ -92,6 +132,7 @@ async def _replace(run: Run, helm_release: str, obj: Manifest, deadline: datetim
         if not belongs_to(refusal.live, helm_release, run.namespace):
             msg = f"it does not belong to Helm release {helm_release}: rename it in the chart"
             raise _NotReplacedError(msg)
+        await set_keys_aside(run, obj, refusal.live, objects)
         if name not in before:
             await _record(run, helm_release, (*before, name))
         # Argo CD or Flux would bring the old object back at once.
@@ -104,13 +145,14 @@ async def _replace(run: Run, helm_release: str, obj: Manifest, deadline: datetim
             # Only a rollback pins the tool's object again.
             if not component.tools:
                 await _record(run, helm_release, before)
+            if name not in before:
+                await discard_copy(run, obj)
             raise
     elif name not in before:
         return
     if not has_pods(obj):
         # Hooks may need it, and the chart may look up its passwords there. Workloads wait for the hooks.
-        await run.fence()
-        await target.apply_object(run.namespace, obj)
+        await create_successor(run, obj, may_exist=refusal is None)
     elif obj.get("kind") == "StatefulSet":
         for pod in pods_in_the_way(obj, (await target.live(run.namespace, (), pods=True)).pods):
             await _delete(run, {**pod, "apiVersion": "v1", "kind": "Pod"}, deadline, orphan=False)

@@ -19,6 +19,7 @@ from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.readiness import is_awaited, not_ready, stuck_pods
 from lockflight.policy.plans.data_objects import holds_data
 from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.plans.one_way import with_kept
 from lockflight.policy.plans.replacing import belongs_to
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, helm_labels, short_digest
 from lockflight.policy.tools.artifact import Artifact, build_artifact, is_kept, tool_labels, unsupported_objects
@@ -98,6 +99,7 @@ class ToolDeployer:
         if problem is not None and not (problem.reason == reasons.TOOL_SUSPENDED and moves_back):
             raise ActionError(problem.message)
         new = await (self._upgrade(action) if isinstance(action, HelmJob) else self._rollback(action))
+        new = replace(new, objects=[with_kept(obj, action.options.kept) for obj in new.objects])
         # What the tool has applied before is not refused by rules that were added since.
         if isinstance(action, HelmJob) and (cause := unsupported_objects(new.objects, tool.type)):
             msg = f"{tool.type.product} cannot deploy {cause}"

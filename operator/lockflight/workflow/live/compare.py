@@ -26,6 +26,7 @@ from lockflight.policy.live.manifest_comparison import (
     break_glass_writes,
     compare_with_manifests,
 )
+from lockflight.policy.live.writers import with_keys
 from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.promotion.canaries.following import allowed_images, foreign_images
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -42,6 +43,7 @@ from lockflight.workflow.live.configuration import refresh_configuration_pending
 from lockflight.workflow.live.drift import check_and_revert_drift, record_differences, unreported_drift
 from lockflight.workflow.live.own_work import read_expected, work_stamp
 from lockflight.workflow.live.pins import find_foreign_revisions
+from lockflight.workflow.plans.writers import writers_in
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, Key, key_of, target_value
 from lockflight.workflow.runtime.status import write_status
@@ -61,7 +63,12 @@ async def compare_applied(run: PlannedRun) -> Failure | None:
         live = await _read_live(run.deps, run.namespace, applied)
     except RefusedError as refusal:
         return Failure(run.shown(f"could not compare what was applied with the rendered manifests: {refusal}"))
-    differences = _differences(run.deps, applied, live, run.effective, run.namespace)
+    # What the deployment has left on purpose does not fail it, even if it is drift.
+    writers, expected = writers_in(run.deps, run.namespace, run.effective.spec, applied), []
+    for obj in applied:
+        found = live.objects.get(ref_of(obj, run.namespace), {})
+        expected.append(with_keys(obj, found, writers.kept_keys(obj, found)))
+    differences = _differences(run.deps, expected, live, run.effective, run.namespace)
     if not differences:
         return None
     stack = run.promotion.metadata.namespace
@@ -111,7 +118,9 @@ def _differences(
     if registries := image_registries(effective.spec):
         renamed = partial(with_planned_names, planned=applied, registries=registries, others=sidecars)
         live = Live({ref: renamed(obj) for ref, obj in live.objects.items()}, tuple(map(renamed, live.pods)))
-    return compare_with_manifests(applied, live.objects, live.pods, sidecars, ignored, namespace, additions=additions)
+    writers = writers_in(deps, namespace, effective.spec, applied)
+    expected = (writers.with_allowed(obj, live.objects.get(ref_of(obj, namespace), {})) for obj in applied)
+    return compare_with_manifests(expected, live.objects, live.pods, sidecars, ignored, namespace, additions=additions)
 
 
 def describe_differences(differences: Sequence[Difference]) -> str:

@@ -8,9 +8,9 @@ from typing import Final
 import structlog
 
 from lockflight.api.release import Release
-from lockflight.api.replacing import MAX_REPLACED, ImmutableChange, Replacement
+from lockflight.api.replacing import MAX_FIELDS, MAX_REPLACED, ImmutableChange, Replacement
 from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.plans.approved_objects import PackedApproval, identity_of
+from lockflight.policy.plans.approved_objects import Manifest, PackedApproval, identity_of
 from lockflight.policy.plans.immutable import (
     Candidate,
     allowed_replacements,
@@ -19,10 +19,13 @@ from lockflight.policy.plans.immutable import (
     immutable_change,
     revisions_in_place,
 )
+from lockflight.policy.plans.one_way import is_replaced_to_return
 from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, restore_secrets
 from lockflight.policy.terms.plan import PlannedComponent, Revision
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import Recorded
+from lockflight.ports.kubernetes import RefusedUpdate
+from lockflight.workflow.plans.one_way import find_kept_values
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import ImmutableCheck, Planned
 from lockflight.workflow.runtime.deps import Deps
@@ -30,24 +33,32 @@ from lockflight.workflow.runtime.deps import Deps
 log = structlog.get_logger()
 _CACHE_FOR: Final = timedelta(seconds=30)
 """How long the answer of a dry run is used, because somebody may delete the object meanwhile."""
+_NO_OBSTACLE: Final = (Replacement.ALLOWED, Replacement.KEPT)
 
 
 async def find_immutable_changes(
-    deps: Deps, release: Release, planned: Planned, revisions: Sequence[Revision], *, fresh: bool
+    deps: Deps,
+    release: Release,
+    planned: Planned,
+    revisions: Sequence[Revision],
+    *,
+    fresh: bool,
+    rollback: bool = False,
 ) -> tuple[ImmutableChange, ...]:
-    """The objects that would have to be replaced, first those that may not be.
+    """The objects that would have to be replaced, first those that may not be. In a ``rollback``, also those
+    of which fields stay as they are.
 
     An object is not reported if the API server does not answer, or refuses it for another reason.
     """
     found = await asyncio.gather(
         *(
-            _check_component(deps, release, planned, component, revisions, fresh=fresh)
+            _check_component(deps, release, planned, component, revisions, fresh=fresh, rollback=rollback)
             for component in planned.plan.components
             if component.name in planned.approved
         )
     )
     changes = (change for of_component in found for change in of_component)
-    return tuple(sorted(changes, key=lambda change: change.replacement is Replacement.ALLOWED))[:MAX_REPLACED]
+    return tuple(sorted(changes, key=lambda change: change.replacement in _NO_OBSTACLE))[:MAX_REPLACED]
 
 
 async def _check_component(
@@ -58,11 +69,13 @@ async def _check_component(
     revisions: Sequence[Revision],
     *,
     fresh: bool,
+    rollback: bool,
 ) -> tuple[ImmutableChange, ...]:
     in_place, now = revisions_in_place(revisions, component.helm_release), deps.clock.now()
     if not in_place:
         return ()
-    last = planned.immutable_checks.get(component.name)
+    key = f"{component.name}/rollback" if rollback else component.name
+    last = planned.immutable_checks.get(key)
     if last is not None and last.revisions == in_place and (last.until is None or (not fresh and now < last.until)):
         return last.changes
     namespace, approval = planned.plan.namespace, planned.approved[component.name]
@@ -76,9 +89,11 @@ async def _check_component(
         return ()
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
     allowed = allowed_replacements(release, revisions, releases.by_digest)
-    results = await asyncio.gather(*(_dry_run(deps, planned, component, suspect, allowed) for suspect in suspects))
+    results = await asyncio.gather(
+        *(_dry_run(deps, planned, component, suspect, allowed, rollback=rollback) for suspect in suspects)
+    )
     changes = tuple(change for change in results if change is not None)
-    planned.immutable_checks[component.name] = ImmutableCheck(in_place, changes, now + _CACHE_FOR if suspects else None)
+    planned.immutable_checks[key] = ImmutableCheck(in_place, changes, now + _CACHE_FOR if suspects else None)
     return changes
 
 
@@ -99,17 +114,36 @@ def _candidates(
 
 
 async def _dry_run(
-    deps: Deps, planned: Planned, component: PlannedComponent, candidate: Candidate, allowed: frozenset[str]
+    deps: Deps,
+    planned: Planned,
+    component: PlannedComponent,
+    candidate: Candidate,
+    allowed: frozenset[str],
+    *,
+    rollback: bool,
 ) -> ImmutableChange | None:
     namespace = planned.plan.namespace
     obj = as_helm_applies(candidate.obj, component.helm_release, namespace)
     try:
         refusal = await deps.target.refused_update(namespace, obj)
+        if refusal is None:
+            return None
+        change = immutable_change(candidate, refusal.fields, allowed)
+        if rollback and change.replacement is not Replacement.ALLOWED:
+            change = await _in_rollback(deps, namespace, obj, refusal, change)
     except PortError as error:
         # The message may quote secret values.
         log.info("a dry run failed", namespace=namespace, kind=obj.get("kind"), error=type(error).__name__)
         return None
-    if refusal is None:
-        return None
-    change = immutable_change(candidate, refusal.fields, allowed)
     return change.with_fields(fields=tuple(redact(field, planned.secrets) for field in change.fields))
+
+
+async def _in_rollback(
+    deps: Deps, namespace: str, obj: Manifest, refusal: RefusedUpdate, change: ImmutableChange
+) -> ImmutableChange:
+    """What a rollback does with an object that no release allows to be replaced. Raises PortError."""
+    kept = () if deps.options.helm_program else await find_kept_values(deps, namespace, obj, refusal)
+    if kept:
+        fields = tuple(each.status.field for each in kept[:MAX_FIELDS])
+        return change.with_fields(fields=fields, replacement=Replacement.KEPT)
+    return change.with_fields(replacement=Replacement.ALLOWED) if is_replaced_to_return(refusal.live) else change

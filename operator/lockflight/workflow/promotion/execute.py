@@ -31,6 +31,7 @@ from lockflight.policy.environments.waves import next_wave
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.live.pruning import describe_kept
 from lockflight.policy.plans.data_objects import allowed_deletions
+from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import HelmStatus, PlannedComponent, Revision, short_digest
 from lockflight.ports.deployer import Deployer, Rollback
@@ -41,6 +42,7 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.related_applications import verified_alongside
 from lockflight.workflow.helm.deployers import deployer_for
+from lockflight.workflow.helm.go_back import with_kept_fields
 from lockflight.workflow.helm.prepare import approve_component, limit_secrets, reclaim_fields
 from lockflight.workflow.helm.pruning import has_lost_objects, plan_transfer, prune, uninstall_component
 from lockflight.workflow.helm.replace import replace_for_rollback, replace_for_upgrade
@@ -279,7 +281,7 @@ async def _note_artifacts(run: PlannedRun, targets: Mapping[str, Revision | None
     for component in run.planned.plan.components:
         if not _is_deployed(run, component, targets):
             name, target = component.helm_release, targets.get(component.helm_release)
-            action = run.rollback_to(target) if target is not None else await _upgrade_job(run, component)
+            action = await _action_for(run, component, target)
             if not isinstance(action, str):
                 deployer = await deployer_for(run.deps, run.component(name), run.effective, action)
                 await run.record_tool(name, await deployer.intent(action))
@@ -393,7 +395,7 @@ async def _apply_component(
     await run.expect(component.helm_release, next_revision(run.revisions, component.helm_release))
     # A revision that Helm's history no longer has is applied again from the chart.
     target = targets.get(component.helm_release) if run.promotion.spec.action is Action.ROLLBACK else None
-    action = run.rollback_to(target) if target is not None else await _upgrade_job(run, component)
+    action = await _action_for(run, component, target)
     if isinstance(action, str):
         return HelmResult(HelmOutcome.FAILED, action)
     if isinstance(action, HelmJob):
@@ -414,6 +416,16 @@ async def _apply_component(
     if run.running.aborted.is_set():
         return HelmResult(HelmOutcome.CANCELED, "aborted before it started")
     return await _run_deployer(run, component, deployer, action)
+
+
+async def _action_for(
+    run: PlannedRun, component: PlannedComponent, target: Revision | None
+) -> HelmJob | Rollback | str:
+    """How to get to ``target`` or, without one, to the plan; or why that would not be what was approved."""
+    action = run.rollback_to(target) if target is not None else await _upgrade_job(run, component)
+    if isinstance(action, str) or run.promotion.spec.action is not Action.ROLLBACK:
+        return action
+    return await with_kept_fields(run, component.helm_release, action)
 
 
 async def _upgrade_job(run: PlannedRun, component: PlannedComponent) -> HelmJob | str:
@@ -501,7 +513,8 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
         message = "; ".join(filter(None, ("applied and verified; waiting for sign-off", kept)))
     else:
         where = ", ".join(wave.cluster for wave in run.status.waves) or run.namespace
-        message = "; ".join(filter(None, (f"{release.metadata.name} runs in {where} and is verified", kept)))
+        result = f"{release.metadata.name} runs in {where} and is verified"
+        message = "; ".join(filter(None, (result, kept, describe_kept_fields(status))))
         generation = run.promotion.metadata.generation
         status = finished_status(status, Phase.SUCCEEDED, reasons.SUCCEEDED, message, now, generation=generation)
     await run.save(status)

@@ -14,6 +14,7 @@ from lockflight.policy.environments.running import describe_components, is_mixed
 from lockflight.policy.environments.waves import clusters_with_release, describe_waves, end_waves
 from lockflight.policy.environments.way_back import WayBack, way_back
 from lockflight.policy.live.pruning import describe_kept
+from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.promotion.canaries.progress import Goal
 from lockflight.policy.promotion.decision import remediation
 from lockflight.policy.records import rollback_entry
@@ -22,12 +23,14 @@ from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmResult
 from lockflight.workflow.audit import trail
 from lockflight.workflow.helm.deployers import deploy, halt_tools
+from lockflight.workflow.helm.go_back import with_kept_fields
 from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.helm.pruning import find_donors, plan_transfer, settle, takes_workloads, uninstall_component
 from lockflight.workflow.helm.replace import replace_for_rollback
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run, succeeded, with_causes
 from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.helm.take_over import why_not_uninstall
+from lockflight.workflow.live.what_runs import describe_what_runs
 from lockflight.workflow.promotion import canaries, external
 from lockflight.workflow.promotion.phases import finished_status, progress_conditions
 
@@ -102,7 +105,8 @@ async def remediate(run: Run, failure: Failure | None) -> None:
     if is_bound and not deleted and remediation != "None":
         left = await _read_what_is_left(run)
         run.status = run.status.with_fields(left=left or None)
-        problems += [f"different releases run now: {describe_components(left)}"] if is_mixed(left) else []
+        has_failed_to_return = bool(problems) or run.promotion.spec.action is Action.ROLLBACK
+        problems += await _describe_what_is_left(run, left, in_any_case=has_failed_to_return)
     await _finish_remediation(run, failure, remediation, problems, deleted=deleted, kept=describe_kept(kept))
 
 
@@ -137,6 +141,14 @@ async def _read_what_is_left(run: Run) -> tuple[RunningComponent, ...]:
     planned = {each.helm_release for each in run.status.components}
     running = run.target_history.running(unverified={run.promotion.metadata.uid})
     return tuple(each for each in running if each.helm_release in planned or not each.verified)
+
+
+async def _describe_what_is_left(run: Run, left: tuple[RunningComponent, ...], *, in_any_case: bool) -> list[str]:
+    """What runs of each component, if they differ or if the way back has failed."""
+    account = await describe_what_runs(run) if in_any_case else describe_components(left)
+    if is_mixed(left):
+        return [f"different releases run now: {account}"]
+    return [f"what runs now: {account}"] if in_any_case else []
 
 
 def _gives_way(run: Run, failure: Failure) -> bool:
@@ -280,7 +292,7 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
         action, description = "rollback", f"rollback of {row.helm_release} to revision {row.previous_revision}"
         await run.expect(row.helm_release, next_revision(run.revisions, row.helm_release))
         await reclaim_fields(run.deps, run.namespace, row.helm_release, run.revisions, run.effective)
-        result = await replace_for_rollback(run, row.helm_release, row.previous_revision) or await _roll_back(run, row)
+        result = await _roll_back(run, row)
     result = run.timed(action, result, (clock.now() - started_at).total_seconds())
     is_done = succeeded(result)
     run.note(row.name, "RolledBack" if is_done else "Failed", revision=result.revision, message=result.message)
@@ -299,7 +311,9 @@ def _is_left_from_earlier_failure(row: ComponentStatus, revisions: list[Revision
 async def _roll_back(run: Run, status: ComponentStatus) -> HelmResult:
     rows = run.status.components
     targets = {row.helm_release: run.component(row.helm_release).revision(row.previous_revision) for row in rows}
-    rollback = run.rollback_to(targets[status.helm_release])
+    rollback = await with_kept_fields(run, status.helm_release, run.rollback_to(targets[status.helm_release]))
+    if not_replaced := await replace_for_rollback(run, status.helm_release, status.previous_revision):
+        return not_replaced
     component = await plan_transfer(run, status.helm_release, rollback, targets.values())
     if isinstance(component, HelmResult):
         return component
@@ -320,7 +334,8 @@ async def _finish_remediation(
     clusters = describe_waves(run.promotion, waves)
     if remediation == "Hold" and _gives_way(run, failure):
         phase, outcome, clusters = Phase.SUPERSEDED, "the release stays deployed, but is not verified", ""
-    message = "; ".join(filter(None, [failure.message, *problems, outcome, kept, clusters]))
+    kept_fields = describe_kept_fields(run.status)
+    message = "; ".join(filter(None, [failure.message, *problems, outcome, kept, kept_fields, clusters]))
     now, generation = run.deps.clock.now(), run.promotion.metadata.generation
     await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
     run.announce(phase, message)

@@ -79,6 +79,8 @@ class Planned:
     """Why the environment's tool cannot deploy it."""
     removal_checks: dict[Action, RemovalCheck] = field(default_factory=dict, compare=False)
     """By action: the last check, kept for as long as the plan."""
+    field_checks: dict[str, RemovalCheck] = field(default_factory=dict, compare=False)
+    """By digest of the drift: the last check for fields that others have added."""
 
 
 def helm_job(

@@ -51,6 +51,10 @@ class Options:
     """The servers that analyses may ask."""
     helm_program: bool = False
     """Whether the helm program applies releases, instead of the Helm engine."""
+    writers: tuple[str, ...] = ()
+    """The guard's lines for all namespaces."""
+    profile_writers: tuple[str, ...] = ()
+    """The lines of the platform's profiles."""
 
     @property
     def own(self) -> frozenset[str]:

@@ -1,0 +1,38 @@
+"""Which version the live objects of a component have, after an action that stopped halfway."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+
+from lockflight.policy.live.facts import has_pods, is_temporary, ref_of
+from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, Manifest, possible_drift
+from lockflight.policy.live.readiness import not_ready
+from lockflight.policy.plans.difference import join_names
+from lockflight.policy.terms.plan import Ref
+
+_MAX_NAMED = 3
+
+
+def describe_versions(
+    versions: Sequence[tuple[str, Sequence[Manifest]]], live: Mapping[Ref, Manifest], target: str
+) -> str:
+    """The versions to which live objects are closest, with those objects, and the workloads that are not ready.
+
+    ``versions`` has the manifests of each revision that may be in place. Objects that fit all alike are not named.
+    """
+    manifests: dict[Ref, list[tuple[str, Manifest]]] = defaultdict(list)
+    for version, objects in versions:
+        for obj in objects:
+            if not is_temporary(obj) and (ref := ref_of(obj, target)) in live:
+                manifests[ref].append((version, obj))
+    names = dict.fromkeys(version for version, _ in versions)
+    by_version: dict[str, list[str]] = defaultdict(list)
+    # Workloads first, because only a few objects are named.
+    for ref in sorted(manifests, key=lambda ref: not has_pods(live[ref])):
+        distances = [(len(possible_drift(obj, live[ref], NOTHING_IGNORED)), name) for name, obj in manifests[ref]]
+        closest = dict.fromkeys(name for distance, name in distances if distance == min(distances)[0])
+        if len(closest) < len(names):
+            by_version[" or ".join(closest)].append(str(ref))
+    parts = [f"{version} in {join_names(refs, _MAX_NAMED)}" for version, refs in by_version.items()]
+    unready = [str(ref) for ref in manifests if has_pods(live[ref]) and not_ready(live[ref]) is not None]
+    ending = [f"not ready: {join_names(unready, _MAX_NAMED)}"] if unready else []
+    return "; ".join((*(parts or [" or ".join(names)]), *ending))

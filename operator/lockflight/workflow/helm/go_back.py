@@ -1,0 +1,70 @@
+"""Before a rollback: leave the fields as they are that Kubernetes does not let return.
+
+Helm's new revision records them with the values that they keep. So they are no drift afterwards, and the next release
+is compared with what really runs.
+"""
+
+from dataclasses import replace
+from typing import TypeVar
+
+from lockflight.api.address import cluster_of
+from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KeptField
+from lockflight.policy.environments.targets import execution_order
+from lockflight.policy.environments.waves import promotions_in
+from lockflight.policy.live.manifest_comparison import as_helm_applies
+from lockflight.policy.plans.immutable import expected_objects, kind_and_name
+from lockflight.policy.plans.one_way import KeptValue
+from lockflight.ports.deployer import Rollback
+from lockflight.ports.errors import RefusedError
+from lockflight.ports.helm import HelmJob
+from lockflight.workflow.gather.live_objects import promotions_revising
+from lockflight.workflow.helm.replace import may_replace, recorded_objects, suspects_in_rollback
+from lockflight.workflow.helm.run import Run
+from lockflight.workflow.plans.one_way import find_kept_values
+
+Action = TypeVar("Action", bound=HelmJob | Rollback)
+
+
+async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Action:
+    """The action of a rollback with the values that have to stay, which are written to status. Raises PortError."""
+    if run.deps.options.helm_program:
+        return action
+    if isinstance(action, Rollback):
+        objects = await recorded_objects(run, helm_release, action.revision.revision)
+    else:
+        objects = tuple(expected_objects(action.approved.planned, action.approved, (), run.namespace))
+    kept: list[KeptValue] = []
+    earlier = _kept_before(run, helm_release, action.revision.revision) if isinstance(action, Rollback) else ()
+    allowed = may_replace(run, helm_release)
+    for manifest in await suspects_in_rollback(run, helm_release, objects):
+        if kind_and_name(manifest) in allowed and manifest.get("kind") not in NEVER_REPLACED:
+            continue
+        obj = as_helm_applies(manifest, helm_release, run.namespace)
+        try:
+            refusal = await run.deps.target.refused_update(run.namespace, obj)
+        except RefusedError:
+            # The deployer will report it.
+            continue
+        if refusal is not None:
+            kept += await find_kept_values(run.deps, run.namespace, obj, refusal)
+            earlier = tuple(field for field in earlier if field.object != kind_and_name(obj))
+    fields = (*(each.status for each in kept), *earlier)[:MAX_REPLACED] or None
+    components = tuple(
+        each.with_fields(kept=fields) if each.helm_release == helm_release and each.kept != fields else each
+        for each in run.status.components
+    )
+    if components != run.status.components:
+        await run.save(run.status.with_fields(components=components))
+    return replace(action, options=replace(action.options, kept=tuple(kept[:MAX_REPLACED])))
+
+
+def _kept_before(run: Run, helm_release: str, revision: int) -> tuple[KeptField, ...]:
+    """What the revision has kept itself, if an earlier rollback made it."""
+    environment = run.snapshot.environment if run.snapshot is not None else None
+    if environment is None:
+        return ()
+    meta, here = environment.metadata, environment.in_cluster(cluster_of(run.namespace))
+    promotions = promotions_in(here, promotions_revising(run.deps, meta.namespace, meta.name, [helm_release]))
+    components = (c for p in sorted(promotions, key=execution_order, reverse=True) for c in p.status.components)
+    made = next((c for c in components if c.helm_release == helm_release and revision in c.numbers), None)
+    return made.kept or () if made is not None and made.revision == revision else ()

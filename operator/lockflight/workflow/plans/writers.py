@@ -1,0 +1,48 @@
+"""Who can write in a target namespace besides the deployer, and what a deployment removes of their writes."""
+
+from collections.abc import Iterable
+
+from lockflight.api.common import GUARD_LABEL, TIER_LABEL, Tier
+from lockflight.api.environment import EnvironmentSpec
+from lockflight.api.environment_rules import DriftMode
+from lockflight.policy.access.guard import is_guarded, writer_lines
+from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, drift_mode
+from lockflight.policy.live.facts import Path, assign_to_helm, is_temporary, ref_of
+from lockflight.policy.live.manifest_comparison import Manifest
+from lockflight.policy.live.writers import Writers, removed_fields, rules_of
+from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.workflow.runtime.deps import Deps
+
+
+def writers_in(deps: Deps, namespace: str, spec: EnvironmentSpec | None, manifests: Iterable[Manifest]) -> Writers:
+    """The writers where ``manifests`` run. Without ``spec``, the Environment was deleted. It makes no request."""
+    found, options = deps.store.namespace(namespace), deps.options
+    labels, settings = (found.labels, found.settings) if found is not None else ({}, frozenset[str]())
+    is_enforced = labels.get(TIER_LABEL) in options.guarded and labels.get(GUARD_LABEL) != "Audit"
+    return Writers(
+        is_guarded=is_guarded(settings) and is_enforced,
+        is_controlled=spec is None or spec.tier.rank >= Tier.UAT.rank,
+        checks_drift=spec is not None and drift_mode(spec) is not DriftMode.OFF,
+        lines=(*writer_lines(settings), *options.writers),
+        profile_lines=options.profile_writers,
+        rules=rules_of(manifests),
+    )
+
+
+def ignored_in(spec: EnvironmentSpec | None) -> IgnoredFields:
+    """The fields of ``spec.drift.ignore``."""
+    return IgnoredFields(drift_ignored_fields(spec) if spec is not None else ())
+
+
+async def read_removed_fields(
+    deps: Deps, namespace: str, spec: EnvironmentSpec | None, manifests: Iterable[Manifest]
+) -> list[tuple[Manifest, tuple[Path, ...]]]:
+    """The live objects of a revision from which the next one removes fields of others, with those. Raises PortError."""
+    objects = {ref_of(obj, namespace): obj for obj in manifests if not is_temporary(obj)}
+    live = (await deps.target.live(namespace, tuple(objects), pods=False)).objects if objects else {}
+    ignored, additions = ignored_in(spec), accepted_additions(spec, deps.options.additions)
+    writers = writers_in(deps, namespace, spec, objects.values())
+    found = ((obj, removed_fields(objects[ref], obj, ignored, additions, writers)) for ref, obj in live.items())
+    # What nobody else owns, such as an addition by admission, cannot be taken away.
+    owned = ((obj, tuple(path for path in paths if assign_to_helm(obj, [path]))) for obj, paths in found)
+    return [(obj, paths) for obj, paths in owned if paths]

@@ -1,0 +1,110 @@
+"""A rollback keeps what cannot return, says what runs if it fails, and leaves the keys of an application alone."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from lockflight.api import reasons
+from lockflight.api.auditrecord import AuditAction
+from lockflight.policy.live.facts import ref_of
+from lockflight.ports.errors import RefusedError
+from lockflight.ports.helm import HelmJob, Rendered
+from tests.fakes.helm import rendering
+from tests.fakes.tools import unpacked
+from tests.workflow.test_deployers import ARGO_CD, TARGET, ToolWorld, image
+from tests.workflow.test_drift import look
+from tests.workflow.world import INTEGRATION, FakeWorld
+
+Object = Mapping[str, Any]
+KEPT = [{"object": "Disk/data", "field": "spec.size", "value": "2Gi"}]
+
+
+def _chart(job: HelmJob) -> Rendered:
+    spec = {"size": job.values.get("size", "1Gi"), "replicas": 1}
+    disk = {"apiVersion": "example.com/v1", "kind": "Disk", "metadata": {"name": "data"}, "spec": spec}
+    return Rendered((*rendering(job).objects, disk))
+
+
+async def _deploy(world: FakeWorld, version: str, **values: Any) -> str:
+    promotion = await world.promote(await world.release(version, values={"app": values}), "integration")
+    await world.settle()
+    return promotion
+
+
+async def _grown(world: FakeWorld, spec: Object = INTEGRATION) -> None:
+    """1.1.0 runs, and its disk cannot shrink to that of 1.0.0."""
+    world.helm._render = _chart
+    await world.environment("integration", spec)
+    await _deploy(world, "1.0.0")
+    await _deploy(world, "1.1.0", size="2Gi", image=image("1.1.0"))
+    world.cluster.immutable["Disk"], reapplied = "size", world.cluster.reapplied
+
+    async def refuse_to_shrink(namespace: str, obj: Object) -> Object:
+        if obj["kind"] == "Disk" and obj["spec"]["size"] == "1Gi":
+            msg = "it cannot shrink"
+            raise RefusedError(msg)
+        return await reapplied(namespace, obj)
+
+    world.cluster.reapplied = refuse_to_shrink  # type: ignore[method-assign]
+
+
+async def _roll_back(world: FakeWorld) -> str:
+    promotion = await world.promote("payments-1.0.0", "integration", name="back", action="Rollback")
+    await world.settle()
+    return promotion
+
+
+async def test_the_kept_field_is_in_the_result_and_in_the_audit_trail(fake: FakeWorld) -> None:
+    await _grown(fake)
+    back = await _roll_back(fake)
+    assert (await fake.succeeded_message(back)).endswith("does not let it return: spec.size (2Gi) of Disk data")
+    assert fake.records(AuditAction.FINISHED)[-1].spec.facts["components"][0]["kept"] == KEPT
+    assert [each.value for each in fake.helm.options[-1].kept] == ["2Gi"]
+
+
+async def test_a_deployment_keeps_nothing(fake: FakeWorld) -> None:
+    await _grown(fake)
+    assert await fake.gate(await _deploy(fake, "1.2.0"), "Binding") == reasons.IMMUTABLE_FIELD
+
+
+async def test_a_tool_gets_the_kept_value_in_the_artifact_that_the_audit_trail_names() -> None:
+    world = ToolWorld()
+    await _grown(world, {**INTEGRATION, "deployer": ARGO_CD})
+    assert await world.phase(await _roll_back(world)) == "Succeeded"
+    pinned = world.tools.pinned(TARGET)
+    objects = unpacked(world.tools.registry[f"{ARGO_CD['repository']}@{pinned}"])
+    assert [obj["spec"]["size"] for obj in objects if obj["kind"] == "Disk"] == ["2Gi"]
+    (component,) = world.records(AuditAction.APPLIED)[-1].spec.facts["components"]
+    assert (component["tool"]["artifact"], component["kept"]) == (pinned, KEPT)
+
+
+async def test_after_a_failed_rollback_the_live_objects_tell_what_runs(fake: FakeWorld) -> None:
+    await _grown(fake)
+    before, first = fake.helm.live(TARGET), await fake.helm.recorded(TARGET, "payments-app", 1)
+    assert first is not None
+    fake.helm.on_rollback = lambda: setattr(
+        fake.cluster, "lives", lambda _: {**before, ref_of(first.objects[0]): first.objects[0]}
+    )
+    fake.helm.fail("payments-app")
+    message = await fake.succeeded_message(await _roll_back(fake))
+    assert (
+        "what runs now: payments-app is incomplete (1.0.0 in Deployment payments-app; 1.1.0 in Disk data; not ready: "
+        "Deployment payments-app)"
+    ) in message
+    assert "kept" not in message
+
+
+async def test_a_key_that_the_application_adds_neither_fails_a_release_nor_is_taken_away(fake: FakeWorld) -> None:
+    def fill(obj: Object) -> Object:
+        entry = {"manager": "web", "operation": "Update", "fieldsV1": {"f:data": {"f:leader": {}}}}
+        filled = {"data": {"leader": "one"}, "metadata": {**obj["metadata"], "managedFields": [entry]}}
+        return {**obj, **filled} if obj["kind"] == "ConfigMap" else obj
+
+    state = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "state"}}
+    fake.helm._render, fake.helm.mutate = lambda job: Rendered((*rendering(job).objects, state)), fill
+    await fake.environment("integration", {**INTEGRATION, "drift": {"mode": "Detect"}})
+    await _deploy(fake, "1.0.0")
+    await look(fake)
+    assert await fake.phase(await _deploy(fake, "1.1.0")) == "Succeeded"
+    fake.helm.fail("payments-app")
+    assert await fake.phase(await _deploy(fake, "1.2.0")) == "RolledBack"
+    assert (fake.cluster.owned, (await fake.status("Environment", "integration")).get("drift", [])) == ([], [])
