@@ -244,7 +244,7 @@ def test_break_glass_access_allows_writing_and_marks_objects(world: World) -> No
         namespace = got(world, f"/api/v1/namespaces/{TARGET}")["metadata"]["annotations"]
         assert (namespace[STAMP], namespace[REASON]) == ("incident", "INC-1")
         made = world.send("glass", "POST", CONFIGMAPS, configmap("emergency"))
-        assert made["metadata"]["annotations"] == {STAMP: "glass"}
+        assert made["metadata"]["annotations"] == {STAMP: "glass", f"{STAMP}-keys": "a"}
     finally:
         close_glass(world)
     path = f"{CONFIGMAPS}/emergency"
