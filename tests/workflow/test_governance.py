@@ -17,6 +17,7 @@ from lockflight.policy.gates.rules import changes_since_approval
 from lockflight.policy.terms.persons import Persons
 from lockflight.workflow.audit.trail import queue_unsealed
 from lockflight.workflow.runtime.deps import Options
+from tests.workflow.test_waves import approved, regions, versions
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 ROOT = Options().root_namespace
@@ -80,6 +81,16 @@ async def test_an_environment_and_its_baseline_need_approval(fake: FakeWorld) ->
     _decide(fake, HERE, "ann", "ben")
     await fake.settle()
     assert await fake.phase(promotion) == "Succeeded"
+
+
+async def test_one_approval_of_an_environment_counts_in_all_of_its_clusters(fake: FakeWorld) -> None:
+    _put(fake, BASE, {"tier": "Production", "governance": BOARD})
+    await regions(fake)
+    await fake.settle()
+    for place in (BASE, HERE):
+        _decide(fake, place, "ann", "ben")
+    await approved(fake)
+    assert versions(fake) == {"eu": "1.0.0"}
 
 
 async def test_status_shows_missing_approvals_and_the_command(fake: FakeWorld) -> None:

@@ -700,6 +700,13 @@ class Environment(Restorable):
             return self
         return self.with_fields(spec=self.spec.with_fields(target=target.with_fields(cluster=cluster)))
 
+    def in_all_clusters(self: Self) -> Self:
+        """The environment as it is stored: undoes ``in_cluster``."""
+        target = self.spec.target
+        if target is None or not target.clusters:
+            return self
+        return self.with_fields(spec=self.spec.with_fields(target=target.with_fields(cluster=None)))
+
     def by_cluster(self: Self) -> tuple[Self, ...]:
         """The environment as it concerns each of its clusters."""
         return tuple(map(self.in_cluster, self.clusters)) or (self,)

@@ -205,12 +205,12 @@ def rule_statuses(snapshot: Snapshot) -> tuple[RuleStatus, ...]:
         return ()
     needs, statuses = required_rule_approvals(effective), []
     for rule in rules_needing_approval(snapshot):
-        own = isinstance(rule, Environment) and rule is snapshot.environment
-        digest = (
-            baseline_digest(rule, snapshot.rights.persons.settings)
-            if isinstance(rule, Environment) and not own
-            else rule_digest(rule, effective.promotes_from if own else None)
-        )
+        if not isinstance(rule, Environment):
+            digest = rule_digest(rule)
+        elif rule is snapshot.environment:
+            digest = rule_digest(rule.in_all_clusters(), effective.promotes_from)
+        else:
+            digest = baseline_digest(rule, snapshot.rights.persons.settings)
         count = rule_approvals(rule, needs, digest, snapshot.stack).count(snapshot.rights)
         statuses.append(RuleStatus(rule, digest, count))
     return tuple(statuses)
