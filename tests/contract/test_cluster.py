@@ -325,6 +325,18 @@ async def test_labels_are_read_for_single_and_multiple_objects_of_a_kind(world: 
     }
 
 
+async def test_claims_are_listed_with_their_owners(world: World) -> None:
+    namespace = world.namespace()
+    assert not await world.port.claims(namespace)
+    # The garbage collector does not know this kind, so it leaves the claim alone.
+    owners = [{"apiVersion": "db.example/v1", "kind": "Database", "name": "orders", "uid": "1"}]
+    metadata = {"name": "orders-1", "namespace": namespace, "ownerReferences": owners}
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    world.edit_target({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec})
+    (claim,) = await world.port.claims(namespace)
+    assert (claim["metadata"]["name"], claim["metadata"]["ownerReferences"]) == ("orders-1", owners)
+
+
 @pytest.mark.parametrize("source", ["ConfigMap", "Secret"])
 async def test_configuration_is_read_by_key(world: World, source: str) -> None:
     namespace = world.namespace()
