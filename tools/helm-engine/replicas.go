@@ -36,9 +36,9 @@ func (c *kubeClient) keepReplicas(original, target kube.ResourceList) error {
 		}
 	}
 	for _, info := range target {
-		before := original.Get(info)
 		wanted, has := replicasOf(info)
-		if _, had := replicasOf(before); before == nil || !(has || had) || (has && wanted == 0) {
+		// A workload that the revision before lacks may come from another component.
+		if _, had := replicasOf(original.Get(info)); !(has || had) || (has && wanted == 0) {
 			continue
 		}
 		if !listed[info.Namespace] {
@@ -72,7 +72,9 @@ func (c *kubeClient) findOtherAutoscalers(namespace string, original kube.Resour
 		if owner := metav1.GetControllerOf(&autoscaler); owner != nil {
 			kind, name = owner.Kind, owner.Name
 		}
-		if !slices.ContainsFunc(original, func(own *resource.Info) bool { return kindOf(own) == kind && own.Name == name }) {
+		isOwn := slices.ContainsFunc(original, func(own *resource.Info) bool { return kindOf(own) == kind && own.Name == name })
+		// The operator spares an autoscaler only if another component gets it.
+		if !isOwn || autoscaler.Annotations["lockflight.dev/spared"] != "" {
 			scaled[workload{namespace, autoscaler.Spec.ScaleTargetRef.Kind, autoscaler.Spec.ScaleTargetRef.Name}] = true
 		}
 	}
