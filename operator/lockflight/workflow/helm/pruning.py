@@ -63,7 +63,11 @@ async def plan_transfer(
     if isinstance(taken, HelmResult):
         return taken
     dropped = {key: each for key, each in (await _versions(run, component.in_effect)).items() if key not in objects}
-    wanted = await _wanted(run, returns_to) if dropped else set()
+    by_component = await _wanted(run, returns_to) if dropped or taken else {}
+    wanted = set[Identity]().union(*by_component.values())
+    keys = {ref: key for key, obj in objects.items() if (ref := ref_of(obj, run.namespace)) in taken}
+    # If two components have the same object, neither gives it up.
+    taken = {r: owner for r, owner in taken.items() if owner == helm_release or keys[r] not in by_component[owner]}
     spared, delayed = [], []
     for key, (ref, live) in (await _read_live(run, dropped)).items():
         if owner_of(live, namespace_in(run.namespace)) != helm_release and key not in wanted:
@@ -72,8 +76,7 @@ async def plan_transfer(
             spared.append(ref)
         elif not stands_in_the_way(live):
             delayed.append(ref)
-    keys = {key for key, obj in objects.items() if ref_of(obj, run.namespace) in taken}
-    donors = await _donors_with_tools(run, helm_release, keys)
+    donors = await _donors_with_tools(run, helm_release, {keys[ref] for ref in taken})
     return replace(component, transfer=Transfer(tuple(spared), tuple(delayed), taken, donors))
 
 
@@ -109,12 +112,15 @@ async def _find_taken(
     return taken
 
 
-async def _wanted(run: Run, returns_to: Iterable[Revision]) -> set[Identity]:
-    """The objects that the application has when all of its components are applied."""
-    wanted = set(await _versions(run, (each for each in returns_to if each.revision)))
+async def _wanted(run: Run, returns_to: Iterable[Revision]) -> Mapping[str, set[Identity]]:
+    """By Helm release, the objects that it has when all components are applied; none for an unknown one."""
+    wanted: dict[str, set[Identity]] = defaultdict(set)
     is_backing_out = run.status.execution is not None and run.status.execution.remediation is not None
     if isinstance(run, PlannedRun) and not is_backing_out:
-        wanted.update(*(await asyncio.to_thread(_planned, run)).values())
+        wanted |= await asyncio.to_thread(_planned, run)
+    for revision in returns_to:
+        if revision.revision:
+            wanted[revision.helm_release] = set(await _objects(run, revision))
     return wanted
 
 
