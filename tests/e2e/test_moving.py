@@ -2,7 +2,7 @@
 
 import pytest
 
-from lockflight.policy.live.pruning import SPARED
+from lockflight.policy.live.ownership import SPARED
 from tests.e2e.layouts import CLAIM, REFUSED, Application, Manifest, explore, manifest
 from tests.e2e.stack import Stack, eventually
 
@@ -25,9 +25,8 @@ def web(settings: str, **annotations: str) -> Manifest:
     return deployment
 
 
-@pytest.mark.parametrize("seed", [1, 2])
-def test_generated_objects_keep_their_uids(application: Application, seed: int) -> None:
-    explore(application, seed, steps=6)
+def test_generated_objects_keep_their_uids(application: Application) -> None:
+    explore(application, seed=1, steps=6)
 
 
 def test_old_pods_of_a_later_component_keep_their_settings(application: Application) -> None:

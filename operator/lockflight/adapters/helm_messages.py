@@ -7,7 +7,7 @@ from pathlib import Path
 
 from lockflight.adapters.process import Finished
 from lockflight.api.common import format_duration
-from lockflight.policy.live.pruning import describe_kept
+from lockflight.policy.environments.pruning import describe_kept
 from lockflight.ports.helm import HelmOutcome, HelmResult
 
 _MAX_ERROR_LENGTH = 2_048

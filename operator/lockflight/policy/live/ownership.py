@@ -4,7 +4,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final
 
+from lockflight.api.common import GROUP
 from lockflight.policy.live.facts import HELM, hand_over_to_helm
+
+SPARED: Final = f"{GROUP}/spared"
+"""On an object that only Lockflight may delete: the other annotations that were added for that."""
 
 _RELEASE_NAME: Final = "meta.helm.sh/release-name"
 _RELEASE_NAMESPACE: Final = "meta.helm.sh/release-namespace"

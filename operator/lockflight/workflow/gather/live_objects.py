@@ -13,6 +13,7 @@ from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.policy.environments.pruning import by_identity, identity
 from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, image_registries
 from lockflight.policy.environments.targets import (
     Baseline,
@@ -37,7 +38,6 @@ from lockflight.policy.live.manifest_comparison import (
     possible_drift,
 )
 from lockflight.policy.live.ownership import owner_of
-from lockflight.policy.live.pruning import by_identity, identity
 from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.plans.plan import without_secret_data
 from lockflight.policy.snapshot import EffectiveEnvironment

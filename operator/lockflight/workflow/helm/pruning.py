@@ -1,4 +1,4 @@
-"""Hand objects from one component to another, and delete those that none has. See policy/live/pruning.py.
+"""Hand objects from one component to another, and delete those that none has. See policy/environments/pruning.py.
 
 Each step starts from Helm's storage and from what is live, so another process can continue after a crash. All raise
 PortError.
@@ -12,12 +12,7 @@ from dataclasses import dataclass, replace
 
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.deployer import tool_in
-from lockflight.policy.environments.revisions import newest_revision
-from lockflight.policy.environments.targets import obsolete_helm_releases
-from lockflight.policy.live.canary_objects import is_canary
-from lockflight.policy.live.facts import has_pods, ref_of
-from lockflight.policy.live.ownership import is_owned_by, metadata_to_hand_over, metadata_to_leave_behind, owner_of
-from lockflight.policy.live.pruning import (
+from lockflight.policy.environments.pruning import (
     Identity,
     annotations_to_unspare,
     by_identity,
@@ -27,6 +22,11 @@ from lockflight.policy.live.pruning import (
     stands_in_the_way,
     used_by_pods,
 )
+from lockflight.policy.environments.revisions import newest_revision
+from lockflight.policy.environments.targets import obsolete_helm_releases
+from lockflight.policy.live.canary_objects import is_canary
+from lockflight.policy.live.facts import has_pods, ref_of
+from lockflight.policy.live.ownership import is_owned_by, metadata_to_hand_over, metadata_to_leave_behind, owner_of
 from lockflight.policy.plans.data_objects import claim_templates, has_keys, holds_data, object_name
 from lockflight.policy.plans.definitions import DIGEST_LABEL, is_definition
 from lockflight.policy.plans.removals import LiveData, claims_of, is_custom

@@ -19,6 +19,7 @@ from lockflight.api.deployer import tool_in
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.release import Release
 from lockflight.policy.approvals.external import external_verifications_passed, failed_verification
+from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import (
     helm_lock_message,
     newest_revision,
@@ -29,7 +30,6 @@ from lockflight.policy.environments.revisions import (
 from lockflight.policy.environments.targets import obsolete_helm_releases, promoted_application
 from lockflight.policy.environments.waves import next_wave
 from lockflight.policy.live.manifest_comparison import Drift
-from lockflight.policy.live.pruning import describe_kept
 from lockflight.policy.plans.data_objects import allowed_deletions
 from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot

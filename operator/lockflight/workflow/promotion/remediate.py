@@ -9,11 +9,11 @@ from lockflight.api import reasons
 from lockflight.api.common import STACK_LABEL, find
 from lockflight.api.promotion import Action, ComponentStatus, Phase
 from lockflight.api.running import RunningComponent
+from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision, next_revision
 from lockflight.policy.environments.running import describe_components, is_mixed
 from lockflight.policy.environments.waves import clusters_with_release, describe_waves, end_waves
 from lockflight.policy.environments.way_back import WayBack, way_back
-from lockflight.policy.live.pruning import describe_kept
 from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.promotion.canaries.progress import Goal
 from lockflight.policy.promotion.decision import remediation

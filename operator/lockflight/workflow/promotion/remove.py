@@ -3,8 +3,8 @@
 from datetime import datetime
 
 from lockflight.api.promotion import ComponentStatus, Phase, RemovedStatus
+from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import newest_revision
-from lockflight.policy.live.pruning import describe_kept
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.audit import trail

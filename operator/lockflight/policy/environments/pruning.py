@@ -7,17 +7,15 @@ is marked as spared, and Lockflight deletes it when the whole release is ready, 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from lockflight.api.common import GROUP
 from lockflight.api.deployer import DeployerType
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.live.facts import APPLIED_BY_ANNOTATION, CONTAINERS, pod_specs, ref_of
+from lockflight.policy.live.ownership import SPARED
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.tools.objects import Manifest, annotation, at
 
-SPARED: Final = f"{GROUP}/spared"
-"""On an object that only Lockflight may delete: the other annotations that were added for that."""
 Identity = tuple[str, str, str, str]
 """Group, kind, further namespace, and name."""
 
