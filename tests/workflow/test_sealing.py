@@ -15,6 +15,7 @@ from lockflight.ports.errors import RefusedError
 from lockflight.workflow.audit.trail import seal_promotion
 from lockflight.workflow.live.unauthorized import record_findings
 from tests.workflow.faults import Killed, Strike
+from tests.workflow.scenarios import failing_component
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, FakeWorld
 
 UNPERMITTED = "unauthorized-production-payments"
@@ -313,3 +314,16 @@ async def test_a_decision_added_after_the_end_is_recorded_too(fake: FakeWorld) -
     before = len(fake.records())
     await fake.restart()
     assert len(fake.records()) == before
+
+
+async def test_the_next_process_records_a_rollback_whose_result_was_not_written(fake: FakeWorld) -> None:
+    undisturbed = FakeWorld()
+    await failing_component(undisturbed)
+    await undisturbed.settle()
+    await failing_component(fake)
+    fake.faults.strike = Strike(undisturbed.faults.calls.index("rollback payments-web") + 1, "after")
+    with pytest.raises(Killed):
+        await fake.settle()
+    await fake.restart()
+    components = fake.records(AuditAction.FINISHED)[-1].spec.facts["components"]
+    assert [(each["state"], each["revision"]) for each in components] == [("RolledBack", 3)] * 2

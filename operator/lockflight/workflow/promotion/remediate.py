@@ -262,6 +262,13 @@ async def _remediate_components(run: Run, remediation: Remediation, kept: list[s
 async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Revision, kept: list[str]) -> str | None:
     """Back out one component. Returns the problem, or None."""
     revisions = [r for r in run.revisions if r.helm_release == row.helm_release]
+    is_earlier_release = bool(last_revision.promotion_uid) and not _made_by_this_promotion(run, last_revision)
+    is_back = is_earlier_release and last_revision.status is HelmStatus.DEPLOYED
+    if is_back and last_revision.revision in row.numbers:
+        if row.state != "RolledBack":
+            # Another process has rolled it back, and was stopped before it could write that.
+            run.note(row.name, "RolledBack", revision=last_revision.revision, message="")
+        return None
     has_applied = any(_made_by_this_promotion(run, r) for r in revisions)
     is_touched = has_applied or bool(row.replaced) or row.state == _HANDED_OVER
     if not is_touched and not _is_left_from_earlier_failure(row, revisions, last_revision):
@@ -274,8 +281,8 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
             f"revision {last_revision.revision} of {row.helm_release} was not created by Lockflight and is left as "
             "it is"
         )
-    if has_applied and last_revision.status is HelmStatus.DEPLOYED and not _made_by_this_promotion(run, last_revision):
-        # Already rolled back.
+    if has_applied and is_back:
+        # An older operator, which did not record the number, has rolled it back.
         return None
     if row.previous_revision == 0 and not all(_made_by_this_promotion(run, r) for r in revisions):
         return f"{row.helm_release} has no verified revision to roll back to and is left as it is"
