@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+import pytest
+
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.policy.live.facts import ref_of
@@ -59,6 +61,28 @@ async def test_the_kept_field_is_in_the_result_and_in_the_audit_trail(fake: Fake
     assert (await fake.succeeded_message(back)).endswith("does not let it return: spec.size (2Gi) of Disk data")
     assert fake.records(AuditAction.FINISHED)[-1].spec.facts["components"][0]["kept"] == KEPT
     assert [each.value for each in fake.helm.options[-1].kept] == ["2Gi"]
+
+
+@pytest.mark.parametrize(("replicas", "kept"), [(3, ["Retain"]), (2, [])])
+async def test_a_rollback_that_takes_pods_away_retains_their_volumes(
+    fake: FakeWorld, replicas: int, kept: list[str]
+) -> None:
+    def chart(job: HelmJob) -> Rendered:
+        spec = {
+            "replicas": job.values["replicas"],
+            "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
+            "persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"},
+        }
+        database = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db"}, "spec": spec}
+        return Rendered((*rendering(job).objects, database))
+
+    fake.helm._render = chart
+    await fake.environment("integration", INTEGRATION)
+    await _deploy(fake, "1.0.0", replicas=2)
+    await _deploy(fake, "1.1.0", replicas=replicas)
+    message = await fake.succeeded_message(await _roll_back(fake))
+    assert [each.value for each in fake.helm.options[-1].kept] == kept
+    assert message.endswith("so that no volume is deleted: StatefulSet db" if kept else "is verified")
 
 
 async def test_a_deployment_keeps_nothing(fake: FakeWorld) -> None:

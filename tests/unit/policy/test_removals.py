@@ -62,10 +62,12 @@ def _removals(
     live: Sequence[Json] | None = None,
     allowed: Sequence[str] = (),
     action: Action = Action.DEPLOY,
+    has_engine: bool = True,
 ) -> list[str]:
     running = [each if isinstance(each, InPlace) else InPlace([each]) for each in before]
     objects = [obj for each in running for obj in each.objects] if live is None else live
-    transition = Transition(TARGET, action, running, [ToApply(each, is_upgrade=True) for each in after], allowed)
+    planned = [ToApply(each, is_upgrade=True) for each in after]
+    transition = Transition(TARGET, action, running, planned, allowed, has_engine)
     claims = [obj for obj in objects if obj["kind"] == CLAIM["kind"]]
     found = transition.removals(LiveData({ref_of(obj, TARGET): obj for obj in objects}, claims))
     return [f"{each.effect} {each}" for each in found]
@@ -172,8 +174,10 @@ def test_the_live_number_of_replicas_counts() -> None:
 
 def test_a_rollback_that_scales_down_is_announced_and_not_stopped() -> None:
     larger, volumes = _database(4, whenScaled="Delete"), "StatefulSet db (the volumes of pods db-3)"
-    assert _removals([SCALING], [larger]) == [f"DeletedByRollback {volumes}"]
-    assert _removals([larger], [SCALING], action=Action.ROLLBACK) == [f"Deleted {volumes}"]
+    assert _removals([SCALING], [larger]) == [f"KeptByRollback {volumes}"]
+    assert _removals([larger], [SCALING], action=Action.ROLLBACK) == [f"Kept {volumes}"]
+    assert _removals([SCALING], [larger], has_engine=False) == [f"DeletedByRollback {volumes}"]
+    assert _removals([larger], [SCALING], action=Action.ROLLBACK, has_engine=False) == [f"Deleted {volumes}"]
 
 
 @pytest.mark.parametrize(

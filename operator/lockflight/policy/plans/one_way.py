@@ -24,6 +24,7 @@ FieldPath = tuple[str, ...]
 
 MAX_TRIED: Final = 32
 """How many fields of one object are tried, with one dry run each."""
+_WHEN_SCALED: Final = ("spec", "persistentVolumeClaimRetentionPolicy", "whenScaled")
 _NO_CONTENT: Final = frozenset({"apiVersion", "kind", "metadata", "status"})
 _ADDRESSES: Final = frozenset(
     {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy", "loadBalancerClass", "healthCheckNodePort"}
@@ -96,6 +97,11 @@ def values_to_keep(obj: Manifest, live: Manifest, refused: Sequence[str]) -> lis
     return [KeptValue(identity, _namespace(obj), path, _kept_value(obj, live, path)) for path in paths][:MAX_TRIED]
 
 
+def retaining_volumes(stateful_set: Manifest) -> KeptValue:
+    """What lets a rollback take pods from a StatefulSet without deleting their volumes."""
+    return KeptValue(identity_of(stateful_set), _namespace(stateful_set), _WHEN_SCALED, "Retain")
+
+
 def is_replaced_to_return(live: Manifest) -> bool:
     """Whether a rollback needs no permission to replace the object: making it immutable needed none."""
     return has_keys(live) and live.get("immutable") is True
@@ -105,8 +111,15 @@ def describe_kept_fields(status: PromotionStatus) -> str:
     """What the components that went back have kept, in all clusters; empty if every field has returned."""
     components = (*(each for wave in status.waves for each in wave.components), *status.components)
     returned = (each for each in components if each.state in ("Deployed", "RolledBack"))
-    kept = dict.fromkeys(str(field) for each in returned for field in each.kept or ())
-    return f"kept, because Kubernetes does not let it return: {join_names(kept, 5)}" if kept else ""
+    fields = [field for each in returned for field in each.kept or ()]
+    retaining = [field for field in fields if field.field == ".".join(_WHEN_SCALED)]
+    topics = {
+        "whenScaled is Retain until the next release, so that no volume is deleted": [
+            field.object.replace("/", " ", 1) for field in retaining
+        ],
+        "kept, because Kubernetes does not let it return": [str(field) for field in fields if field not in retaining],
+    }
+    return "; ".join(f"{topic}: {join_names(dict.fromkeys(names), 5)}" for topic, names in topics.items() if names)
 
 
 def _namespace(obj: Manifest) -> str:

@@ -77,7 +77,7 @@ class Transition:
     allowed: Collection[str]
     """The objects whose data may be deleted."""
     has_engine: bool = True
-    """Whether the Helm engine applies it. Unlike the helm program, it can keep a hook."""
+    """Whether the Helm engine applies it. Unlike the helm program, it can keep a hook, and volumes in a rollback."""
 
     @cached_property
     def suspects(self) -> tuple[Manifest, ...]:
@@ -204,12 +204,12 @@ class Transition:
             has_foreign_autoscaler = autoscaled(current) and not _has_autoscaler(old, before)
             is_autoscaled = has_foreign_autoscaler or _has_autoscaler(new, after)
             if detail := _volumes_scaled_away(old, current, new, is_autoscaled=is_autoscaled):
-                # Kubernetes deletes them, so a rollback cannot keep them.
-                is_allowed = name in self.allowed or self.action is not Action.DEPLOY
-                yield _removal(name, Effect.DELETED if is_allowed else Effect.NOT_ALLOWED, detail)
+                # Only the engine can make a rollback retain them.
+                can_decide = self.has_engine or self.action is Action.DEPLOY
+                yield self._deletion(name, detail) if can_decide else _removal(name, Effect.DELETED, detail)
         goes_back = self.action is Action.DEPLOY and deletes_claims(old, "whenScaled")
         if goes_back and (detail := _volumes_scaled_away(new, new, old, is_autoscaled=_has_autoscaler(old, before))):
-            yield _removal(name, Effect.DELETED_BY_ROLLBACK, detail)
+            yield _removal(name, Effect.KEPT_BY_ROLLBACK if self.has_engine else Effect.DELETED_BY_ROLLBACK, detail)
 
     def _of_rollback(self) -> Iterator[Removal]:
         """What the release adds. Helm's record lacks the CRDs of a chart's folder crds, and all CRDs stay anyway."""
@@ -297,6 +297,13 @@ def _delete_policies(hook: Manifest) -> set[str]:
 def _has_autoscaler(workload: Manifest, objects: Iterable[Manifest]) -> bool:
     targets = (field_of(obj, "spec", "scaleTargetRef") or {} for obj in objects if obj.get("kind") in _AUTOSCALERS)
     return any((target.get("kind"), target.get("name")) == identity_of(workload)[1:] for target in targets)
+
+
+def may_lose_pods(live: Manifest, planned: Manifest) -> bool:
+    """Whether a StatefulSet may have pods that ``planned`` lacks. An earlier attempt may have begun to remove them."""
+    replicas = max(field_of(live, part, "replicas") or 0 for part in ("spec", "status"))
+    wanted = _ordinals(planned, field_of(planned, "spec", "replicas"))
+    return any(number not in wanted for number in _ordinals(live, replicas))
 
 
 def _volumes_scaled_away(recorded: Manifest, current: Manifest, planned: Manifest, *, is_autoscaled: bool) -> str:

@@ -11,9 +11,13 @@ from lockflight.api.address import cluster_of
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KeptField
 from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.environments.waves import promotions_in
+from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
+from lockflight.policy.plans.approved_objects import Objects
+from lockflight.policy.plans.data_objects import deletes_claims
 from lockflight.policy.plans.immutable import expected_objects, kind_and_name
-from lockflight.policy.plans.one_way import KeptValue
+from lockflight.policy.plans.one_way import KeptValue, retaining_volumes
+from lockflight.policy.plans.removals import may_lose_pods
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob
@@ -33,7 +37,7 @@ async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Actio
         objects = await recorded_objects(run, helm_release, action.revision.revision)
     else:
         objects = tuple(expected_objects(action.approved.planned, action.approved, (), run.namespace))
-    kept: list[KeptValue] = []
+    kept = await _retain_volumes(run, objects)
     earlier = _kept_before(run, helm_release, action.revision.revision) if isinstance(action, Rollback) else ()
     allowed = may_replace(run, helm_release)
     for manifest in await suspects_in_rollback(run, helm_release, objects):
@@ -56,6 +60,17 @@ async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Actio
     if components != run.status.components:
         await run.save(run.status.with_fields(components=components))
     return replace(action, options=replace(action.options, kept=tuple(kept[:MAX_REPLACED])))
+
+
+async def _retain_volumes(run: Run, objects: Objects) -> list[KeptValue]:
+    """For the StatefulSets that would delete the volumes of the pods that the rollback takes away."""
+    deleting = {ref_of(obj, run.namespace): obj for obj in objects if deletes_claims(obj, "whenScaled")}
+    try:
+        live = (await run.deps.target.live(run.namespace, tuple(deleting), pods=False)).objects if deleting else {}
+    except RefusedError:
+        # The deployer will report it.
+        return []
+    return [retaining_volumes(deleting[ref]) for ref, obj in live.items() if may_lose_pods(obj, deleting[ref])]
 
 
 def _kept_before(run: Run, helm_release: str, revision: int) -> tuple[KeptField, ...]:
