@@ -12,6 +12,9 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.connector import content
 from lockflight.insight.views import agenda, brief
 from lockflight.insight.views import change as view
+from lockflight.policy.live.facts import ref_of
+from lockflight.policy.live.manifest_comparison import as_helm_applies
+from lockflight.policy.live.ownership import SPARED
 from lockflight.policy.notifications.requests import change_requests
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
@@ -157,6 +160,34 @@ async def test_the_way_back_is_open_and_keeps_the_data(world: FakeWorld, action:
     back = await world.promote(release, "integration", name="back", action=action)
     await world.settle()
     assert (await world.phase(back), (await _removals(world, back))[UPLOADS[0]]) == ("Succeeded", "Kept")
+
+
+@pytest.mark.parametrize(
+    ("kind", "phase", "spec", "is_replaced"),
+    [
+        ("PersistentVolumeClaim", "Pending", {}, True),
+        ("PersistentVolumeClaim", "Bound", {}, False),
+        ("Database", "Pending", {}, False),
+        ("Database", "Pending", {"replace": ["Database/own"]}, True),
+    ],
+)
+async def test_what_a_failed_first_deployment_has_left_can_be_corrected(
+    world: FakeWorld, kind: str, phase: str, spec: dict[str, Any], *, is_replaced: bool
+) -> None:
+    version = "db.example/v1" if kind == "Database" else "v1"
+    obj = {"apiVersion": version, "kind": kind, "metadata": {"name": "own"}, "spec": {"storageClassName": "fast"}}
+    left = {
+        **obj,
+        "metadata": {"name": "own", "annotations": {SPARED: "helm.sh/resource-policy"}},
+        "spec": {"storageClassName": "fsat"},
+        "status": {"phase": phase},
+    }
+    there = {ref_of(obj): as_helm_applies(left, "payments-app", world.target("integration"))}
+    world.helm._render = lambda job: Rendered((*rendering(job).objects, obj))
+    world.cluster.lives = lambda namespace: {**there, **world.helm.live(namespace)}
+    world.cluster.immutable[kind] = "storageClassName"
+    await _deploy(world, "1.0.1", **spec)
+    assert [each[:2] for each in world.cluster.deleted] == [(kind, "own")] * is_replaced
 
 
 async def test_an_emergency_does_not_get_past_it(production: FakeWorld) -> None:

@@ -19,6 +19,11 @@ def belongs_to(live: Manifest, helm_release: str, namespace: str) -> bool:
     return owner == (helm_release, namespace_in(namespace))
 
 
+def is_unbound(claim: Manifest) -> bool:
+    """Whether a live claim has never had a volume, so that it holds no data."""
+    return _at(claim, "status").get("phase") == "Pending" and not _at(claim, "spec").get("volumeName")
+
+
 def orphans_dependents(live: Manifest, successor: Manifest) -> bool:
     """Whether what the live object owns must outlive it.
 

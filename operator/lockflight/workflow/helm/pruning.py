@@ -91,7 +91,7 @@ async def _find_taken(
     # A rollback also gets back what was taken from the revision that still counts as deployed.
     new = [obj for key, obj in objects.items() if key not in running or (isinstance(action, Rollback) and own[1:])]
     if helm_checks_owners and not run.revisions:
-        new = [obj for obj in new if holds_data(obj) or has_keys(obj) or claim_templates(obj) or is_kept(obj)]
+        new = [obj for obj in new if _may_be_left_behind(obj)]
     found = await _readable(run, [ref_of(obj, run.namespace) for obj in new], run.deps.target.metadata)
     owners = {ref: owner for ref, live in found.items() if (owner := owner_of(live, namespace))}
     others = set(owners.values()).difference(own)
@@ -110,6 +110,10 @@ async def _find_taken(
             )
             return HelmResult(HelmOutcome.FAILED, message, summary=message)
     return taken
+
+
+def _may_be_left_behind(obj: Manifest) -> bool:
+    return holds_data(obj) or has_keys(obj) or bool(claim_templates(obj)) or is_custom(obj) or is_kept(obj)
 
 
 async def _wanted(run: Run, returns_to: Iterable[Revision]) -> Mapping[str, set[Identity]]:

@@ -10,7 +10,8 @@ from typing import Final
 from lockflight.api.common import format_duration
 from lockflight.api.promotion import Action, ComponentStatus
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED
-from lockflight.policy.live.facts import has_pods
+from lockflight.policy.environments.pruning import is_spared
+from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.plans.approved_objects import ApprovedObjects, Manifest, Objects
 from lockflight.policy.plans.data_objects import has_keys
@@ -22,8 +23,8 @@ from lockflight.policy.plans.immutable import (
     revisions_in_place,
 )
 from lockflight.policy.plans.one_way import is_replaced_to_return
-from lockflight.policy.plans.replacing import belongs_to, orphans_dependents, pods_in_the_way
-from lockflight.policy.terms.plan import PlannedComponent, deployer_user
+from lockflight.policy.plans.replacing import belongs_to, is_unbound, orphans_dependents, pods_in_the_way
+from lockflight.policy.terms.plan import PlannedComponent, Ref, deployer_user
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.helm.carry_over import create_successor, discard_copy, set_keys_aside
@@ -42,9 +43,10 @@ async def replace_for_upgrade(run: PlannedRun, component: PlannedComponent, job:
     """Make way for the approved objects. Returns the failure, if any. Raises PortError."""
     helm_release, goes_back = component.helm_release, run.promotion.spec.action is Action.ROLLBACK
     allowed, in_place = may_replace(run, helm_release), revisions_in_place(run.revisions, helm_release)
-    if not (allowed or goes_back) or not in_place:
+    if not (allowed or goes_back):
         return None
-    running = await run.deps.helm.recorded(run.namespace, helm_release, in_place[0].revision)
+    # Without a revision, there may still be objects that an uninstall has kept.
+    running = await run.deps.helm.recorded(run.namespace, helm_release, in_place[0].revision) if in_place else None
     plan = run.planned.approved[component.name].of(job.revision)
     expected = tuple(
         expected_objects(job.approved.planned, plan, running.objects if running is not None else (), run.namespace)
@@ -59,6 +61,29 @@ async def replace_for_rollback(run: Run, helm_release: str, revision: int) -> He
     expected = await recorded_objects(run, helm_release, revision)
     allowed = may_replace(run, helm_release) | await _replaced_to_return(run, helm_release, expected)
     return await _replace_all(run, helm_release, expected, allowed)
+
+
+async def replace_unbound_claims(run: Run, job: HelmJob, taken: Collection[Ref]) -> HelmResult | None:
+    """Delete the claims that were left behind without ever getting a volume, if the release corrects them.
+
+    A wrong storage class would otherwise fail every later release. Returns the failure, if any. Raises PortError.
+    """
+    claims = [ref for ref in taken if ref.kind == "PersistentVolumeClaim"]
+    deadline = run.deps.clock.now() + run.timeout
+    for obj in expected_objects(job.approved.planned, job.approved, (), run.namespace) if claims else ():
+        if ref_of(obj, run.namespace) not in claims:
+            continue
+        claim = as_helm_applies(obj, job.helm_release, run.namespace)
+        try:
+            refusal = await run.deps.target.refused_update(run.namespace, claim)
+            if refusal is not None and is_spared(refusal.live) and is_unbound(refusal.live):
+                await _delete(run, refusal.live, deadline, orphan=False)
+        except RefusedError:
+            # The deployer will report it.
+            continue
+        except _NotReplacedError as error:
+            return HelmResult(HelmOutcome.FAILED, str(error), summary=str(error))
+    return None
 
 
 async def recorded_objects(run: Run, helm_release: str, revision: int) -> Objects:

@@ -45,7 +45,7 @@ from lockflight.workflow.helm.deployers import deployer_for
 from lockflight.workflow.helm.go_back import with_kept_fields
 from lockflight.workflow.helm.prepare import approve_component, limit_secrets, reclaim_fields
 from lockflight.workflow.helm.pruning import has_lost_objects, plan_transfer, prune, uninstall_component
-from lockflight.workflow.helm.replace import replace_for_rollback, replace_for_upgrade
+from lockflight.workflow.helm.replace import replace_for_rollback, replace_for_upgrade, replace_unbound_claims
 from lockflight.workflow.helm.run import (
     Failure,
     PlannedRun,
@@ -409,6 +409,8 @@ async def _apply_component(
         return site
     await run.fence()
     if isinstance(action, HelmJob):
+        if not_replaced := await replace_unbound_claims(run, action, site.transfer.taken):
+            return not_replaced
         await take_over_objects(run, action)
     if run.drifted:
         await reclaim_fields(run.deps, run.namespace, component.helm_release, run.revisions, run.effective)
