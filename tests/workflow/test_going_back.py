@@ -132,3 +132,25 @@ async def test_a_key_that_the_application_adds_neither_fails_a_release_nor_is_ta
     fake.helm.fail("payments-app")
     assert await fake.phase(await _deploy(fake, "1.2.0")) == "RolledBack"
     assert (fake.cluster.owned, (await fake.status("Environment", "integration")).get("drift", [])) == ([], [])
+
+
+async def test_the_role_that_lets_it_write_the_key_may_be_in_another_component(fake: FakeWorld) -> None:
+    def fill(obj: Object) -> Object:
+        entry = {"manager": "web", "operation": "Update", "fieldsV1": {"f:data": {"f:leader": {}}}}
+        filled = {"data": {"own": "a", "leader": "one"}, "metadata": {**obj["metadata"], "managedFields": [entry]}}
+        return {**obj, **filled} if obj["kind"] == "ConfigMap" else obj
+
+    state = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "state"}, "data": {"own": "a"}}
+    rules = [{"apiGroups": [""], "resources": ["configmaps"], "verbs": ["update"]}]
+    role = {"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "web"}, "rules": rules}
+    objects = {"payments-app": state, "payments-rights": role}
+    fake.helm._render = lambda job: Rendered((*rendering(job).objects, objects[job.helm_release]))
+    fake.helm.mutate = fill
+    await fake.environment("integration", {**INTEGRATION, "drift": {"mode": "Detect"}})
+    for version, phase in (("1.0.0", "Succeeded"), ("1.1.0", "RolledBack")):
+        promotion = await fake.promote(await fake.release(version, values={"rights": {}, "app": {}}), "integration")
+        await fake.settle()
+        await look(fake)
+        assert await fake.phase(promotion) == phase
+        fake.helm.fail("payments-app")
+    assert (fake.cluster.owned, (await fake.status("Environment", "integration")).get("drift", [])) == ([], [])

@@ -263,8 +263,8 @@ async def _compare_releases(
     if refs:
         live = {**live, **(await deps.target.live(namespace, tuple(refs), pods=False)).objects}
     results: list[tuple[Baseline, Sequence[Difference]]] = []
+    writers = writers_in(deps, namespace, spec, (obj for _, _, objects in recorded for obj in objects))
     for base, other, objects in recorded:
-        writers = writers_in(deps, namespace, spec, objects)
         fields = [other] if other is not None else []
         for obj in objects:
             ref = ref_of(obj, namespace)

@@ -10,13 +10,14 @@ from lockflight.policy.live.writers import with_keys
 from lockflight.policy.plans.approved_objects import Manifest, Objects
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.workflow.helm.run import Run
-from lockflight.workflow.plans.writers import ignored_in, writers_in
+from lockflight.workflow.plans.writers import ignored_in, read_roles, writers_in
 
 
 async def set_keys_aside(run: Run, obj: Manifest, live: Manifest, objects: Objects) -> None:
     """Copy what has to stay, before ``live`` is deleted. ``objects`` are all of the component. Raises PortError."""
     spec = run.effective.spec if run.effective is not None else None
-    keys = writers_in(run.deps, run.namespace, spec, objects).kept_keys(obj, live, ignored_in(spec))
+    roles = await read_roles(run.deps, run.namespace, run.revisions, [live])
+    keys = writers_in(run.deps, run.namespace, spec, (*objects, *roles)).kept_keys(obj, live, ignored_in(spec))
     if keys:
         await run.fence()
         await run.deps.target.apply_object(run.namespace, with_keys(_empty_copy(obj), live, keys))
@@ -48,7 +49,8 @@ async def discard_copy(run: Run, obj: Manifest) -> None:
 
 def _empty_copy(obj: Manifest) -> Manifest:
     name, namespace = obj["metadata"]["name"], obj["metadata"].get("namespace")
-    metadata = {"name": f"lockflight-keys-{hashlib.sha256(name.encode()).hexdigest()[:16]}"}
+    # A further namespace refuses names that begin with lockflight.
+    metadata = {"name": f"keys-for-lockflight-{hashlib.sha256(name.encode()).hexdigest()[:16]}"}
     return {
         "apiVersion": obj["apiVersion"],
         "kind": obj["kind"],

@@ -146,7 +146,7 @@ async def reclaim_fields(
     for pause in _PAUSES:
         await deps.clock.sleep(pause)
         try:
-            await _reclaim_once(deps, namespace, last_revision, effective.spec if effective is not None else None)
+            await _reclaim_once(deps, namespace, last_revision, effective.spec if effective else None, revisions)
         except ConflictError:
             # Somebody changed the object meanwhile: read it again.
             continue
@@ -156,10 +156,13 @@ async def reclaim_fields(
         return
 
 
-async def _reclaim_once(deps: Deps, namespace: str, last_revision: Revision, spec: EnvironmentSpec | None) -> None:
+async def _reclaim_once(
+    deps: Deps, namespace: str, last_revision: Revision, spec: EnvironmentSpec | None, revisions: Sequence[Revision]
+) -> None:
     recorded = await deps.helm.recorded(namespace, last_revision.helm_release, last_revision.revision)
     writes = []
-    for obj, paths in await read_removed_fields(deps, namespace, spec, recorded.objects if recorded else ()):
+    objects = recorded.objects if recorded else ()
+    for obj, paths in await read_removed_fields(deps, namespace, spec, objects, revisions):
         fields = assign_to_helm(obj, paths)
         if fields is not None:
             writes.append(deps.target.own_fields(namespace, obj, fields))

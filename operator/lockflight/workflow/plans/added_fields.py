@@ -42,7 +42,8 @@ async def find_removed_fields(
     try:
         for revision in deployed:
             recorded = await deps.revision_cache.recorded(deps.helm, target, revision)
-            for live, paths in await read_removed_fields(deps, target, spec, recorded.objects if recorded else ()):
+            objects = recorded.objects if recorded else ()
+            for live, paths in await read_removed_fields(deps, target, spec, objects, revisions):
                 detail = join_names(map(to_pointer, paths), _MAX_NAMED)[:MAX_DETAIL]
                 name = object_name(live, target)[:MAX_NAME]
                 removals.append(Removal(object=name, effect=Effect.FIELDS_REMOVED, detail=detail))

@@ -1,6 +1,6 @@
 """Who can write in a target namespace besides the deployer, and what a deployment removes of their writes."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from lockflight.api.common import GUARD_LABEL, TIER_LABEL, Tier
 from lockflight.api.environment import EnvironmentSpec
@@ -9,8 +9,10 @@ from lockflight.policy.access.guard import is_guarded, writer_lines
 from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, drift_mode
 from lockflight.policy.live.facts import Path, assign_to_helm, is_temporary, ref_of
 from lockflight.policy.live.manifest_comparison import Manifest
-from lockflight.policy.live.writers import Writers, removed_fields, rules_of
+from lockflight.policy.live.writers import Writers, keys_of_others, removed_fields, rules_of
 from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.policy.terms.plan import Revision
+from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.workflow.runtime.deps import Deps
 
 
@@ -34,14 +36,31 @@ def ignored_in(spec: EnvironmentSpec | None) -> IgnoredFields:
     return IgnoredFields(drift_ignored_fields(spec) if spec is not None else ())
 
 
+async def read_roles(
+    deps: Deps, namespace: str, revisions: Sequence[Revision], live: Iterable[Manifest]
+) -> list[Manifest]:
+    """The roles of all components, if others have written keys into ``live``. Raises PortError."""
+    names = {each.helm_release for each in revisions} if any(map(keys_of_others, live)) else ()
+    roles: list[Manifest] = []
+    for revision in (each for name in names for each in revisions_in_effect(revisions, name) if each.promotion_uid):
+        recorded = await deps.revision_cache.recorded(deps.helm, namespace, revision)
+        roles += (obj for obj in (recorded.objects if recorded else ()) if rules_of([obj]))
+    return roles
+
+
 async def read_removed_fields(
-    deps: Deps, namespace: str, spec: EnvironmentSpec | None, manifests: Iterable[Manifest]
+    deps: Deps,
+    namespace: str,
+    spec: EnvironmentSpec | None,
+    manifests: Iterable[Manifest],
+    revisions: Sequence[Revision],
 ) -> list[tuple[Manifest, tuple[Path, ...]]]:
     """The live objects of a revision from which the next one removes fields of others, with those. Raises PortError."""
     objects = {ref_of(obj, namespace): obj for obj in manifests if not is_temporary(obj)}
     live = (await deps.target.live(namespace, tuple(objects), pods=False)).objects if objects else {}
     ignored, additions = ignored_in(spec), accepted_additions(spec, deps.options.additions)
-    writers = writers_in(deps, namespace, spec, objects.values())
+    roles = await read_roles(deps, namespace, revisions, live.values())
+    writers = writers_in(deps, namespace, spec, (*objects.values(), *roles))
     found = ((obj, removed_fields(objects[ref], obj, ignored, additions, writers)) for ref, obj in live.items())
     # What nobody else owns, such as an addition by admission, cannot be taken away.
     owned = ((obj, tuple(path for path in paths if assign_to_helm(obj, [path]))) for obj, paths in found)
