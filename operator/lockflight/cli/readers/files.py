@@ -215,6 +215,8 @@ def _is_report(path: Path, formats: Collection[Format]) -> bool:
     if _COMPRESSED.search(name):
         msg = "it is compressed, and may be a report: unpack it"
         raise ReportError(msg)
+    if name == "simulation.log" and Format.TESTS in formats:
+        gatling.check_log(path)
     head = _head(path)
     kind = kind_of(head)
     if has_the_name or (is_xml and kind is None and root_of(head) is None):

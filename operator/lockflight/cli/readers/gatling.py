@@ -1,6 +1,7 @@
 """Counts the assertions of Gatling, and the requests in its statistics. Its assertions.xml is JUnit."""
 
 from collections.abc import Iterable
+from pathlib import Path
 from typing import Final
 
 from lockflight.cli.readers.counting import FAILED, PASSED, SKIPPED, Tally, unknown_status
@@ -8,8 +9,23 @@ from lockflight.cli.readers.json_stream import JsonStream
 from lockflight.cli.readers.sarif_levels import member
 from lockflight.cli.readers.text import ReportError
 from lockflight.cli.readers.totals import Totals, count_of
+from lockflight.memory import files
 
 NO_ASSERTIONS: Final = "this load test has no assertions, so there is nothing to judge it by: add some to its setUp"
+_LOG_BEGINNINGS: Final = (b"RUN\t", b"ASSERTION\t", b"\0")
+"""The first record of simulation.log, as text and in the binary format."""
+_RESULTS: Final = ("assertions.xml", "assertions.json", "stats.json", "global_stats.json")
+
+
+def check_log(path: Path) -> None:
+    """Raise ReportError if this simulation.log is all that shows a run: it was aborted, or Gatling wrote only HTML."""
+    has_results = any((path.parent / folder / name).is_file() for folder in ("js", "") for name in _RESULTS)
+    if not has_results and files.beginning(path).startswith(_LOG_BEGINNINGS):
+        msg = (
+            "it is the log of a run of Gatling that has no assertions.xml or assertions.json, so it may have failed: "
+            "attest that run with --result, by Gatling's exit code"
+        )
+        raise ReportError(msg)
 
 
 def count_assertions(chunks: Iterable[str]) -> Totals:

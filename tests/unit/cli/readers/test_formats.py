@@ -227,6 +227,17 @@ def test_tests_that_did_not_run_do_not_pass(text):
         verdict(text)
 
 
+@pytest.mark.parametrize("content", [b"RUN\tShop\tshop\t1\n", b"ASSERTION\tAAEC\n", b"\0\0\0\0\x063.13.1\xff"])
+def test_a_run_of_gatling_that_left_only_its_log_does_not_let_its_folder_pass(content):
+    Path("all/shop/js").mkdir(parents=True)
+    Path("all/shop/simulation.log").write_bytes(content)
+    Path("all/simulation.log").write_text("the log of another program")
+    with pytest.raises(ReportError, match=r"shop/simulation\.log: it is the log of a run of Gatling"):
+        read_source(Path("all"))
+    Path("all/shop/js/assertions.xml").write_text(suite())
+    assert judge([read_source(Path("all"))]).passed
+
+
 @pytest.mark.parametrize("name", ["Cucumber", "k6's export", "Gatling", "JMeter's XML"])
 def test_no_truncated_report_lets_a_folder_pass(name):
     text = PASSED[name][0]
