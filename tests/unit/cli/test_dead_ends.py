@@ -43,6 +43,7 @@ HIGHER = (release("2.5.0"), promotion("2.5.0", "integration", "Succeeded"))
     [
         (stack(*HIGHER), "integration", "2.4.0 is lower than 2.5.0"),
         (stack(*HIGHER), "test", "2.4.0 is lower than 2.5.0"),
+        (stack(*HIGHER, release("2.6.0"), promotion("2.6.0", "integration")), "test", "2.4.0 is lower than 2.5.0"),
         (stack(), "uat", "uat takes no release automatically: run lockflight -n payments promote"),
         (stack(autoPromote=False), "test", "integration takes no release automatically"),
         (stack(), "tset", "environment tset does not exist"),
@@ -72,6 +73,7 @@ def test_it_ends_at_once_and_says_why(api: FakeApi, to: str, cause: str) -> None
         (stack(promotion("2.4.0", "uat")), "uat"),
         (stack(*HIGHER, promotion("2.4.0", "integration", "Succeeded")), "integration"),
         (stack(release("2.5.0"), promotion("2.5.0", "integration", "RolledBack")), "integration"),
+        (stack(release("2.5.0"), promotion("2.5.0", "integration")), "integration"),
     ],
 )
 def test_it_waits_while_a_promotion_can_come(api: FakeApi, to: str) -> None:

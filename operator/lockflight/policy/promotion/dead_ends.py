@@ -27,7 +27,7 @@ class DeadEnd:
     reason: str
     message: str
     final: bool = True
-    """False if the environment is closed for all releases, and promotes this one when it opens."""
+    """False if it may end by itself: the environment is closed for all releases, or a higher version may still fail."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,11 +104,11 @@ def _refused(way: Way, name: str, now: datetime) -> DeadEnd | None:
     release, effective = way.release, way.effective_environments[name]
     if effective.spec.retired:
         return DeadEnd(name, reasons.RETIRED, f"{name} is retired, so no release enters it")
-    if (higher := higher_version(release, name, way.uids, way.promotions, way.releases)) is not None:
-        state = "was deployed" if was_deployed_to(higher, name, way.uids) else "is promoted"
+    succeeded = [each for each in way.promotions if each.status.phase is Phase.SUCCEEDED]
+    if (higher := higher_version(release, name, way.uids, succeeded, way.releases)) is not None:
         message = (
-            f"version {release.spec.version} is lower than {higher.spec.version}, which {state} to {name}, so it is "
-            "not promoted there automatically: create a release with a higher version"
+            f"version {release.spec.version} is lower than {higher.spec.version}, which was deployed to {name}, so it "
+            "is not promoted there automatically: create a release with a higher version"
         )
         is_prerelease = release.spec.version.startswith(f"{higher.spec.version.partition('+')[0]}-")
         message += " (a version with a hyphen comes before the one without it)" if is_prerelease else ""
@@ -118,6 +118,12 @@ def _refused(way: Way, name: str, now: datetime) -> DeadEnd | None:
     verdict = source.evaluate(snapshot_ahead(release, way.environments[name], effective, None), now)
     if verdict.outcome is Outcome.DENIED:
         return DeadEnd(name, verdict.reason, f"{name} rejects it: {verdict.message}")
+    if (higher := higher_version(release, name, way.uids, way.promotions, way.releases)) is not None:
+        message = (
+            f"version {release.spec.version} is lower than {higher.spec.version}, whose promotion to {name} is open, "
+            "so it is not promoted there automatically unless that one ends without success"
+        )
+        return DeadEnd(name, reasons.LOWER_VERSION, message, final=False)
     return None
 
 
