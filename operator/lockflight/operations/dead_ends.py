@@ -1,6 +1,7 @@
 """Reads what decides whether a release still gets to an environment by itself."""
 
 from collections.abc import Hashable
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -9,8 +10,8 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
-from lockflight.operations.errors import ForbiddenError
-from lockflight.operations.objects import list_all
+from lockflight.operations.errors import ForbiddenError, NotFoundError
+from lockflight.operations.objects import LEASE, list_all
 from lockflight.operations.session import Session
 from lockflight.policy.promotion.dead_ends import DeadEnd, Way, find_dead_end
 
@@ -52,7 +53,16 @@ class DeadEnds:
         """``progress`` is what the command itself sees of the release."""
         now = self._app.now()
         if self._read is None or self._read[0] != progress or now - self._read[1] >= _READ_AGAIN_AFTER:
-            way = read_way(self._app, release, self._root)
+            way = None if self._is_operator_elsewhere() else read_way(self._app, release, self._root)
             self._found = find_dead_end(way, environment, now) if way else None
             self._read, self.is_known = (progress, now), way is not None
         return self._found
+
+    def _is_operator_elsewhere(self) -> bool:
+        """Then so are the baselines, which may let an environment take releases automatically."""
+        try:
+            with suppress(ForbiddenError):
+                self._app.api.lease(self._root, LEASE)
+        except NotFoundError:
+            return True
+        return False

@@ -1,11 +1,13 @@
 """``--wait`` ends at once if the release will not get there by itself, and only then."""
 
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from click.testing import Result
 
 from lockflight.cli.client import Manifest
+from lockflight.operations.errors import NotFoundError
 from tests.unit.cli.fakes import DIGEST, Clock, FakeApi, data, environment, promotion, release, run
 
 CREATE = ("release", "create", "--application", "payments", "--version", "2.4.0", "--branch", "main", "--tag", "v2.4.0")
@@ -92,6 +94,12 @@ def test_promote_does_not_wait_for_an_upstream_that_never_passes(others: list[Ma
     api = stack(promotion("2.4.0", "uat", gates=ORDER), *others)
     result = run(api, "promote", "payments-2.4.0", "--env", "uat", "--wait", "--timeout", "2s")
     assert (result.exit_code, "ended RolledBack" in result.stderr) == (code, code == 1)
+
+
+def test_it_waits_if_the_operator_and_its_baselines_are_in_another_namespace() -> None:
+    api = stack()
+    api.leases = Mock(side_effect=NotFoundError("no Lease"))
+    assert wait(api, "uat", Clock()).exit_code == 4
 
 
 def test_why_says_where_a_release_without_promotions_stops() -> None:
