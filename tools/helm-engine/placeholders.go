@@ -51,7 +51,7 @@ func leaveFilled(target *resource.Info) error {
 func placeholders(object *unstructured.Unstructured) []placeholder {
 	var found []placeholder
 	bundleIn := func(holder map[string]any, owned ...string) {
-		// The last is a line break, for servers that demanded a value. policy/live/writers.py has the same.
+		// The last is a line break, for servers that demanded a value. policy/plans/writers.py has the same.
 		if bundle, has := holder["caBundle"]; has && (bundle == nil || bundle == "" || bundle == "Cg==") {
 			found = append(found, placeholder{holder, "caBundle", [][]string{append(owned, "f:caBundle")}})
 		}

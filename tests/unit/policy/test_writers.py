@@ -7,7 +7,7 @@ import pytest
 
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.live.manifest_comparison import possible_drift
-from lockflight.policy.live.writers import Writers, keys_of_others, removed_fields
+from lockflight.policy.plans.writers import Writers, keys_of_others, removed_fields
 from lockflight.policy.terms.digests import IgnoredFields
 
 Object = dict[str, Any]

@@ -26,8 +26,8 @@ from lockflight.policy.live.manifest_comparison import (
     break_glass_writes,
     compare_with_manifests,
 )
-from lockflight.policy.live.writers import with_keys
 from lockflight.policy.plans.images import with_planned_names
+from lockflight.policy.plans.writers import with_keys
 from lockflight.policy.promotion.canaries.following import allowed_images, foreign_images
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import IgnoredFields

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from lockflight.policy.live.facts import is_temporary, ref_of
-from lockflight.policy.live.versions import describe_versions
+from lockflight.policy.plans.versions import describe_versions
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.helm.run import Run
