@@ -72,6 +72,9 @@ func (a *applier) one(target *resource.Info) error {
 	if err := leaveFilled(target); err != nil {
 		return err
 	}
+	if err := dropAccount(a.original.Get(target), target); err != nil {
+		return err
+	}
 	refusal := serverSide(target)
 	switch {
 	case refusal == nil:

@@ -112,3 +112,14 @@ async def test_a_placeholder_that_was_filled_is_not_emptied(app: App, group: str
     assert app.get("secret")["data"] == {"a": "eA==", "b": "eQ==", "unused": ""}
     conversion = app.get("customresourcedefinition", f"gadgets.{group}")["spec"]["conversion"]
     assert conversion["webhook"]["clientConfig"]["caBundle"] == bundle
+
+
+async def test_a_rollback_takes_away_a_service_account_that_was_added(app: App) -> None:
+    with_account = pod()
+    with_account["spec"]["serviceAccountName"] = "reader"
+    await app.deploy(workload(replicas=0))
+    await app.deploy(workload(template=with_account, replicas=0))
+
+    await app.roll_back(1)
+
+    assert not {"serviceAccount", "serviceAccountName"} & app.get("deployment")["spec"]["template"]["spec"].keys()
