@@ -322,10 +322,13 @@ async def seal_promotion(deps: Deps, obj: Promotion) -> None:
 
 async def seal_change(deps: Deps, obj: ChangeRequest) -> None:
     """Record what is due for a change as it was last written. Raises PortError."""
+    stack, uid = obj.metadata.namespace, obj.metadata.uid
     for entry in change_entries(obj):
-        await deps.audit.seal(obj.metadata.namespace, entry)
-        if is_rejection(entry) and not obj.spec.removes:
+        rejects_release = is_rejection(entry) and not obj.spec.removes
+        if rejects_release and not await deps.audit.sealed(stack, uid, entry.action, entry.key):
+            # First, so that no crash loses it, and only now: later, the name may be that of other content.
             await _seal_rejected_releases(deps, obj)
+        await deps.audit.seal(stack, entry)
 
 
 async def _seal_rejected_releases(deps: Deps, change: ChangeRequest) -> None:
