@@ -59,7 +59,7 @@ def reason_expressions(tree: list[ast.AST], positions: dict[str, int]) -> Iterat
         elif isinstance(node, ast.Assign):
             targets, values = node.targets[0], node.value
             if isinstance(targets, ast.Tuple) and isinstance(values, ast.Tuple):
-                pairs = zip(targets.elts, values.elts, strict=True)
+                pairs = zip(targets.elts, values.elts, strict=False)
             else:
                 pairs = zip([targets], [values], strict=True)
             yield from (value for target, value in pairs if isinstance(target, ast.Name) and target.id == "reason")
