@@ -1,13 +1,16 @@
 """Backups happen by themselves, and a restore says what the new hub lacks."""
 
 import math
+from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 
 import pytest
+from pydantic import ValidationError
 
-from lockflight.api.auditrecord import AuditAction
+from lockflight.api.auditrecord import AuditAction, record_name
 from lockflight.api.common import API_VERSION
+from lockflight.handlers.watch import Intake
 from lockflight.insight.views.audit import Observed, check_chain
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX
 from lockflight.policy.backup.format import DIGEST_KEY, FOLDER
@@ -105,6 +108,22 @@ async def test_a_hub_that_lacks_the_archived_records_adds_no_backup(hub: Hub, ki
     assert snapshot or age(orders) == math.inf
     assert (await new.back_up()).state is State.FAILED
     assert new.archive.contents == before
+
+
+@pytest.mark.parametrize("damage", [{"action": "Archived", "facts": {}}, {"novelty": True}])
+async def test_an_unreadable_record_fails_the_backup_and_is_named(hub: Hub, damage: dict) -> None:
+    records = (raw for raw in hub.cluster.all_raw() if raw["kind"] == "AuditRecord")
+    last = max((raw for raw in records if raw["spec"]["stack"] == "payments"), key=lambda raw: raw["spec"]["sequence"])
+    sequence = last["spec"]["sequence"] + 1
+    name = record_name("payments", sequence)
+    spec = last["spec"] | damage | {"sequence": sequence}
+    with suppress(ValidationError):
+        hub.cluster.put({**last, "metadata": {"name": name, "namespace": ROOT}, "spec": spec})
+    hub.process = hub.start()
+    Intake(hub.process.store).on_update("AuditRecord", hub.cluster.raw("AuditRecord", ROOT, name))
+    before, answer = backups(hub), await hub.back_up()
+    assert (answer.state, backups(hub)) == (State.FAILED, before)
+    assert f"unreadable record (payments: {name} " in answer.message
 
 
 async def test_a_hub_with_another_history_adds_no_backup(hub: Hub) -> None:

@@ -82,7 +82,11 @@ class ChainStore(Protocol):
     """The audit trail from the perspective of archiving."""
 
     async def spans(self) -> Mapping[str, Span]:
-        """All stacks with records in the cluster. Raises PortError."""
+        """All stacks with records in the cluster, except those with ``problems``. Raises PortError."""
+        ...
+
+    async def problems(self) -> Mapping[str, str]:
+        """By stack, why its chain cannot be continued. Raises PortError."""
         ...
 
     async def seal(self, stack: str, entry: AuditEntry) -> None:

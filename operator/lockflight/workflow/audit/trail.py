@@ -177,6 +177,11 @@ class AuditTrail:
             if chain.first and not chain.problem
         }
 
+    async def problems(self) -> Mapping[str, str]:
+        """By stack, why its chain cannot be continued, and has no span. Raises PortError."""
+        await self._chain(self._root)
+        return {stack: chain.problem for stack, chain in (self._chains or {}).items() if chain.problem}
+
     async def pruned(self, stack: str, first: int) -> None:
         """Note that the records before number ``first`` were deleted from the cluster. Raises PortError."""
         (await self._chain(stack)).first = first

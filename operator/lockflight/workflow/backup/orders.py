@@ -123,6 +123,7 @@ class BackupOrders:
         if await self.is_paused():
             msg = "the hub is being restored: finish that, and set restoring to false in the operator's chart"
             raise BackupError(msg)
+        await store.check_readable(archiver.trail)
         await store.check_continued(archiver.trail, self._last or "")
         spans = await archiver.trail.spans()
         if order is None and not spans:

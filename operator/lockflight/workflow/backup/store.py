@@ -7,7 +7,8 @@ from datetime import timedelta
 from typing import Final
 
 from lockflight.api.auditrecord import AuditRecord, record_name
-from lockflight.api.kinds import LIVING
+from lockflight.api.kinds import AUDIT_RECORD, LIVING
+from lockflight.api.unreadable import stack_of_record
 from lockflight.policy.audit.archive import read_record, record_path, sequence_of, stack_folder
 from lockflight.policy.backup.format import (
     FOLDER,
@@ -57,6 +58,22 @@ class BackupStore:
         chains = {stack: ChainRange(span.first, span.head) for stack, span in spans.items()}
         name = backup_name(now, snapshot=snapshot)
         return Backup(name, now, self.deps.options.root_namespace, chains, await self.objects(), self.chart_values)
+
+    async def check_readable(self, trail: ChainStore) -> None:
+        """Raise BackupError if the end of a chain is not known: a backup would lack the chain, or its last records."""
+        problems = dict(await trail.problems())
+        heads = {stack: span.head.sequence for stack, span in (await trail.spans()).items()}
+        for key in self.deps.store.unreadable((AUDIT_RECORD.name,), self.deps.options.root_namespace):
+            stack = stack_of_record(key.name)
+            if key.name > record_name(stack, heads.get(stack, 0)):
+                problems.setdefault(stack, f"{key.name} cannot be read")
+        if problems:
+            causes = "; ".join(f"{stack}: {problem}" for stack, problem in sorted(problems.items()))
+            msg = (
+                f"the backup would be incomplete, because an audit trail has an unreadable record ({causes}): run "
+                "lockflight audit verify, and upgrade the operator if a newer one has written the record"
+            )
+            raise BackupError(msg)
 
     async def check_continued(self, trail: ChainStore, last_own: str) -> None:
         """Raise BackupError if the archive has records that this hub lacks: its backup would hide the right ones.
