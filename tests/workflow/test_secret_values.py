@@ -149,6 +149,21 @@ async def test_without_the_comparison_of_renderings_the_same_chart_is_applied(
     assert ("upgrade", "payments-app") in fake.helm.calls
 
 
+@pytest.mark.parametrize("reason", ["Unhealthy", "FailedMount"])
+async def test_why_pods_do_not_start_is_named_without_secrets(fake: FakeWorld, reason: str) -> None:
+    secret(fake)
+    fake.helm.fail("payments-app", "it is not ready")
+    fake.cluster.pods.append({"metadata": {"name": "payments-app-7f-x"}})
+    involved = {"kind": "Pod", "name": "payments-app-7f-x"}
+    fake.cluster.warning_events.append(
+        {"involvedObject": involved, "reason": reason, "message": f"{ENCODED} not found"}
+    )
+    await promoted(fake)
+    shown = await everything(fake)
+    assert f"Pod payments-app-7f-x: {reason}: not found" in shown
+    assert ENCODED not in shown
+
+
 async def test_helms_message_is_hidden_if_it_may_contain_secrets(fake: FakeWorld) -> None:
     secret(fake)
     fake.helm.fail("payments-app", f'Deployment "app" is invalid: Invalid value: "{ENCODED}"')

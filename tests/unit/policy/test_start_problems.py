@@ -56,6 +56,7 @@ WEB = thing("Deployment")
 REFUSED = thing("Deployment", status={"conditions": [{"type": "ReplicaFailure", "status": "True", "message": QUOTA}]})
 CRASHES = container(waiting={"reason": "CrashLoopBackOff"})
 RUNS = container(running={"startedAt": APPLIED})
+PROBE = event("Pod/web-7f-x", "Unhealthy", "Readiness probe failed: db://aHVudGVyMg==@db: connection refused")
 MOUNT = event("Pod/web-7f-x", "FailedMount", 'secret "tls" not found')
 
 
@@ -78,7 +79,12 @@ def test_other_workloads_say_it_in_events_until_they_create_a_pod(kind: str) -> 
     [
         ({}, [MOUNT], 'FailedMount: secret "tls" not found'),
         ({"containerStatuses": RUNS}, [MOUNT], "container app runs, but is not ready"),
-        ({"containerStatuses": RUNS}, [event("Pod/web-7f-x", "Unhealthy", "probe: 503")], "Unhealthy: probe: 503"),
+        ({"containerStatuses": RUNS}, [PROBE], "Unhealthy: Readiness probe failed … connection refused"),
+        (
+            {"containerStatuses": container(waiting={"reason": "PostStartHookError", "message": "aHVudGVyMg=="})},
+            [],
+            "container app waits: PostStartHookError",
+        ),
         ({"initContainerStatuses": RUNS}, [], "init container app has not finished"),
         (
             {"initContainerStatuses": container(terminated={"exitCode": 137, "reason": "OOMKilled"})},
@@ -132,3 +138,14 @@ def test_what_deleted_pods_said_is_kept_for_the_end() -> None:
     assert last_word([seen], [ended]) == (ended, seen)
     crash = PodProblem("work-x", "crash", "crashes")
     assert last_word([seen], [crash]) == (crash,)
+
+
+@pytest.mark.parametrize("reason", ["ErrImagePull", "RunContainerError", "Other"])
+def test_the_brief_form_quotes_nothing(reason: str) -> None:
+    state = {"waiting": {"reason": reason, "message": "aHVudGVyMg== not found"}}
+    waiting = pod(containerStatuses=[{"name": "app", "image": "aHVudGVyMg==", "state": state}])
+    refusal = event("ReplicaSet/web-7f", "FailedCreate", "aHVudGVyMg==: exceeded quota")
+    problems = start_problems([ref_of(REFUSED)], {ref_of(REFUSED): REFUSED}, Sighting([waiting], [refusal]))
+    brief = describe_causes(problems, brief=True)
+    assert brief.startswith("Pods of web: cannot be created: exceeded quota; Pod web-7f-x: container app")
+    assert "aHVudGVyMg" not in brief

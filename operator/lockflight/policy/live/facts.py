@@ -2,8 +2,9 @@
 
 import copy
 import json
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from typing import Any, Final
 
@@ -365,6 +366,13 @@ _PULL: Final = frozenset({"ErrImagePull", "ImagePullBackOff", "InvalidImageName"
 _CREATE: Final = frozenset({"CreateContainerConfigError", "CreateContainerError", "RunContainerError"})
 _STARTING: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 _LONGEST: Final = 600
+_STOCK_PHRASES: Final = re.compile(
+    r"\b(?:(?:readiness|liveness|startup) probe (?:failed|errored)|HTTP probe failed with statuscode: \d{3}"
+    r"|connection refused|deadline exceeded|timed out|exceeded quota|failed quota|violates PodSecurity"
+    r"|m(?:ax|in)imum (?:cpu|memory) usage|admission webhook|denied|unauthorized|invalid value|runAsNonRoot"
+    r"|(?:secret|configmap|serviceaccount|storageclass)(?=[ .])|couldn't find key|not found|no such file)\b",
+    re.IGNORECASE,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -376,6 +384,19 @@ class PodProblem:
     text: str
     of: str = "Pod"
     """The kind of the object that ``pod`` names."""
+    brief: str = field(default="", compare=False)
+    """``text`` without what may quote values in any encoding; empty if it has none of that."""
+
+
+def quoting(pod: str, kind: str, cause: str, message: object, of: str = "Pod") -> PodProblem:
+    """A problem with a message of Kubernetes, which may quote the pod's manifest."""
+    text, brief = (": ".join(filter(None, (cause, each))) for each in (one_line(message), stock_phrases(message)))
+    return PodProblem(pod, kind, text, of, brief)
+
+
+def stock_phrases(message: object) -> str:
+    """Only those words of a message that are known to name a cause."""
+    return one_line(" … ".join(dict.fromkeys(_STOCK_PHRASES.findall(str(message or "")))))
 
 
 def pod_problems(pods: Sequence[Mapping[str, Any]], workloads: Collection[str]) -> tuple[PodProblem, ...]:
@@ -385,9 +406,9 @@ def pod_problems(pods: Sequence[Mapping[str, Any]], workloads: Collection[str]) 
         name = str(pod["metadata"].get("name", ""))
         if pod["metadata"].get("deletionTimestamp") or not _belongs_to_workload(name, workloads):
             continue
-        problems += [PodProblem(name, kind, text) for kind, text in _scheduling_problem(pod)] or [
-            PodProblem(name, kind, text) for kind, text in _container_problem(pod)
-        ]
+        problems += [PodProblem(name, kind, text) for kind, text in _scheduling_problem(pod)] or list(
+            _container_problem(name, pod)
+        )
     return tuple(problems)
 
 
@@ -399,9 +420,7 @@ def has_no_pods(pods: Sequence[Mapping[str, Any]], workloads: Collection[str]) -
 def rejected_pods(deployments: Iterable[Mapping[str, Any]]) -> tuple[PodProblem, ...]:
     """Deployments whose pods are rejected by a quota or an admission rule."""
     return tuple(
-        PodProblem(
-            str(each["metadata"].get("name", "")), "refused", f"cannot be created: {one_line(row.get('message'))}"
-        )
+        quoting(str(each["metadata"].get("name", "")), "refused", "cannot be created", row.get("message"))
         for each in deployments
         for row in (each.get("status") or {}).get("conditions") or ()
         if (row.get("type"), row.get("status")) == ("ReplicaFailure", "True")
@@ -425,21 +444,27 @@ def _scheduling_problem(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
             yield "Unschedulable", f"cannot be scheduled: {one_line(row.get('message') or row.get('reason'))}"
 
 
-def _container_problem(pod: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+def _container_problem(pod_name: str, pod: Mapping[str, Any]) -> Iterator[PodProblem]:
     status = pod.get("status") or {}
     for row in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
         waits, name = (row.get("state") or {}).get("waiting") or {}, row.get("name")
         reason, message = str(waits.get("reason", "")), one_line(waits.get("message"))
         if reason in _PULL:
-            yield f"{name} image", f"container {name}: image {row.get('image')} cannot be pulled: {message or reason}"
+            problem = quoting(pod_name, f"{name} image", f"container {name}: its image cannot be pulled", message)
+            text = f"container {name}: image {row.get('image')} cannot be pulled: {message or reason}"
+            yield replace(problem, text=text)
         elif reason in _CREATE:
-            yield f"{name} create", f"container {name} cannot be created: {message or reason}"
+            yield quoting(pod_name, f"{name} create", f"container {name} cannot be created", message or reason)
         elif reason == "CrashLoopBackOff":
-            yield f"{name} crash", f"container {name} crashes, {_exit((row.get('lastState') or {}).get('terminated'))}"
+            last_exit = _exit((row.get("lastState") or {}).get("terminated"))
+            yield PodProblem(pod_name, f"{name} crash", f"container {name} crashes, {last_exit}")
         elif (ended := (row.get("state") or {}).get("terminated") or {}).get("exitCode"):
-            yield f"{name} crash", f"container {name} has failed, {_exit(ended)}"
+            yield PodProblem(pod_name, f"{name} crash", f"container {name} has failed, {_exit(ended)}")
         elif reason not in _STARTING:
-            yield f"{name} create", f"container {name} waits: {message or reason}"
+            # The message of a hook that has failed is its output.
+            said = reason if reason.endswith("HookError") else message or reason
+            waiting = f"container {name} waits"
+            yield PodProblem(pod_name, f"{name} create", f"{waiting}: {said}", brief=f"{waiting}: {reason}")
 
 
 def _exit(ended: Mapping[str, Any] | None) -> str:

@@ -13,9 +13,10 @@ from lockflight.policy.live.facts import (
     PodProblem,
     deployer_of,
     describe_problems,
-    one_line,
     pod_problems,
+    quoting,
     rejected_pods,
+    stock_phrases,
 )
 from lockflight.policy.live.readiness import not_ready
 from lockflight.policy.terms.plan import Ref
@@ -27,6 +28,8 @@ STARTING: Final = "starting"
 _CLAIM: Final = "PersistentVolumeClaim"
 _MAKE_PODS: Final = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "Job", "Pod")
 _ABOUT_CONTAINERS: Final = ("Unhealthy", "FailedPostStartHook")
+_WITH_OUTPUT: Final = (*_ABOUT_CONTAINERS, "ProbeWarning", "FailedPreStopHook")
+"""These events have what a container printed, which can be any secret that it knows."""
 _USUAL_FOR_CLAIMS: Final = ("WaitForFirstConsumer", "WaitForPodScheduled", "ProvisioningSucceeded")
 _MAX_DESCRIBED: Final = 3
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
@@ -70,8 +73,10 @@ def start_problems(
     return tuple(sorted(problems, key=lambda problem: problem.kind == STARTING))
 
 
-def describe_causes(problems: Sequence[PodProblem]) -> str:
-    """The first few different problems, each with the number of pods that have it."""
+def describe_causes(problems: Sequence[PodProblem], *, brief: bool = False) -> str:
+    """The first few different problems, each with the number of pods that have it. ``brief``: without any values."""
+    if brief:
+        problems = [replace(each, text=each.brief or each.text) for each in problems]
     alike: dict[tuple[str, str], list[PodProblem]] = {}
     for each in problems:
         alike.setdefault((each.kind, each.text.replace(each.pod, "")), []).append(each)
@@ -97,16 +102,16 @@ def _workload_problem(
         # The condition keeps the first cause, and the events of a Deployment's ReplicaSets have the current one.
         of_sets = (e for e in events if _is_replica_set(*_subject(e), ref) and e.get("reason") == "FailedCreate")
         event = _latest(of_sets)
-        yield replace(refused[0], text=f"cannot be created: {one_line(event.get('message'))}") if event else refused[0]
+        yield quoting(ref.name, "refused", "cannot be created", event.get("message")) if event else refused[0]
         return
     event = _latest(_about(obj, ref.kind, events)) if ref.kind != "Pod" else None
     if event is None:
         return
     if event.get("reason") == "FailedCreate":
         if all(_created_at(pod) < _seen_at(event) for pod in pods):
-            yield PodProblem(ref.name, "refused", f"cannot be created: {one_line(event.get('message'))}")
+            yield quoting(ref.name, "refused", "cannot be created", event.get("message"))
     elif _seen_at(event) >= _changed_at(obj):
-        yield PodProblem(ref.name, ref.kind, _said(event), of=ref.kind)
+        yield _said(ref.name, ref.kind, event, of=ref.kind)
 
 
 def _claim_problem(ref: Ref, claim: Manifest | None, events: Sequence[Manifest]) -> Iterator[PodProblem]:
@@ -115,7 +120,7 @@ def _claim_problem(ref: Ref, claim: Manifest | None, events: Sequence[Manifest])
     said = [event for event in _about(claim, _CLAIM, events) if event.get("reason") not in _USUAL_FOR_CLAIMS]
     if event := _latest(each for each in said if each.get("type") == "Warning") or _latest(said):
         is_usual = event.get("type") != "Warning" and event.get("reason") != "FailedBinding"
-        yield PodProblem(ref.name, STARTING if is_usual else "unbound", f"is not bound: {_said(event)}", of=_CLAIM)
+        yield _said(ref.name, STARTING if is_usual else "unbound", event, "is not bound", of=_CLAIM)
 
 
 def _pod_problem(pod: Manifest, events: Sequence[Manifest]) -> Iterator[PodProblem]:
@@ -123,7 +128,7 @@ def _pod_problem(pod: Manifest, events: Sequence[Manifest]) -> Iterator[PodProbl
     if not_ready({**pod, "apiVersion": "v1", "kind": "Pod"}) is None:
         return
     if status.get("phase") == "Failed" and status.get("reason"):
-        yield PodProblem(name, "failed", f"has failed: {_said(status)}")
+        yield _said(name, "failed", status, "has failed")
         return
     stated = pod_problems([pod], [name])
     yield from stated
@@ -134,7 +139,7 @@ def _pod_problem(pod: Manifest, events: Sequence[Manifest]) -> Iterator[PodProbl
     event = _latest(each for each in said if not has_started or each.get("reason") in _ABOUT_CONTAINERS)
     running = [each for each in containers if "running" in (each.get("state") or {}) and not each.get("ready")]
     if event is not None and (has_started or not stated):
-        yield PodProblem(name, STARTING if event.get("reason") == "Unhealthy" else "event", _said(event))
+        yield _said(name, STARTING if event.get("reason") == "Unhealthy" else "event", event)
     elif running and not stated:
         is_init = running[0] in (status.get("initContainerStatuses") or ())
         what = "init container {} has not finished" if is_init else "container {} runs, but is not ready"
@@ -202,8 +207,10 @@ def _about(obj: Manifest, kind: str, events: Iterable[Manifest]) -> Iterator[Man
     return (e for e in events if _subject(e) == (kind, name) and e["involvedObject"].get("uid", uid) == uid)
 
 
-def _said(event: Manifest) -> str:
-    return one_line(": ".join(filter(None, (event.get("reason"), event.get("message")))))
+def _said(name: str, kind: str, event: Manifest, state: str = "", of: str = "Pod") -> PodProblem:
+    reason, message = event.get("reason"), event.get("message")
+    cause = ": ".join(filter(None, (state, reason)))
+    return quoting(name, kind, cause, stock_phrases(message) if reason in _WITH_OUTPUT else message, of)
 
 
 def _latest(events: Iterable[Manifest]) -> Manifest | None:

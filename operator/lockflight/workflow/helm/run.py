@@ -33,7 +33,7 @@ from lockflight.workflow.audit.chart_values import seal_metrics_servers
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.live_objects import read_revisions, recorded_revisions
 from lockflight.workflow.helm.pin import Component
-from lockflight.workflow.helm.start_problems import Awaited, read_start_problems
+from lockflight.workflow.helm.start_problems import Awaited, may_have_secrets, read_start_problems
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps, RunningPromotion
@@ -226,8 +226,7 @@ class Run:
 
     def helm_message(self, result: HelmResult) -> str:
         """Helm's message; only its summary if the values may be secret, because charts can encode them in any way."""
-        public = self.effective is not None and all(ref.kind != "Secret" for ref in self.effective.spec.values_from)
-        if succeeded(result) or public:
+        if succeeded(result) or not may_have_secrets(self.effective):
             return self.shown(result.message)
         message = result.summary or "Helm failed, or the API server refused the change"
         return f"{self.shown(message)} (Helm's full message may quote values from Secrets and is not shown)"
@@ -364,9 +363,13 @@ async def with_causes(run: Run, awaited: Awaited, action: Awaitable[HelmResult],
             problems = last_word(watch.last_seen, await read_start_problems(run.deps, watch.awaited))
     if not problems:
         return result
-    causes = describe_causes(problems)
-    message = f"{truncate(result.message, _MAX_BEFORE_CAUSES)}; {causes}"
-    return replace(result, message=message, summary="; ".join(filter(None, (result.summary, causes))))
+    message = f"{truncate(result.message, _MAX_BEFORE_CAUSES)}; {_causes(run, problems)}"
+    summary = "; ".join(filter(None, (result.summary, describe_causes(problems, brief=True))))
+    return replace(result, message=message, summary=summary)
+
+
+def _causes(run: Run, problems: Sequence[PodProblem]) -> str:
+    return run.shown(describe_causes(problems, brief=may_have_secrets(run.effective)))
 
 
 def report_pod_problems(run: Run, workloads: Collection[Ref]) -> AbstractAsyncContextManager[None]:
@@ -411,7 +414,7 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
             text = tool or run.deployer
             if problems:
                 subject = watch.subject or tool.partition(": ")[0] or run.deployer
-                text = f"{subject}: {run.shown(describe_causes(problems))}"
+                text = f"{subject}: {_causes(run, problems)}"
             text = truncate(text, 512)
             await run.save(run.status.with_fields(waits_for=text))
         except PortError:

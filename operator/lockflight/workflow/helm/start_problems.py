@@ -11,6 +11,7 @@ from lockflight.policy.live.facts import PodProblem, ref_of
 from lockflight.policy.live.readiness import is_awaited
 from lockflight.policy.live.start_problems import Sighting, describe_causes, is_hook_object, start_problems, suspects
 from lockflight.policy.plans.hooks import hook_events, name_of, names_when_rendered_again
+from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import HelmResult
@@ -86,9 +87,18 @@ async def _events(deps: Deps, namespace: str) -> Objects:
         return ()
 
 
-async def message_with_causes(deps: Deps, awaited: Awaited, result: HelmResult) -> str:
+def may_have_secrets(effective: EffectiveEnvironment | None) -> bool:
+    """Whether values may come from Secrets. Charts can encode those in any way, so nothing may be quoted then."""
+    return effective is None or any(ref.kind == "Secret" for ref in effective.spec.values_from)
+
+
+async def message_with_causes(
+    deps: Deps, awaited: Awaited, result: HelmResult, effective: EffectiveEnvironment | None
+) -> str:
     """The message of a failed action that no promotion has watched, with why its pods do not start."""
     problems: Sequence[PodProblem] = ()
     with suppress(PortError):
         problems = await read_start_problems(deps, awaited) if result.revision else ()
-    return "; ".join(filter(None, (result.message, describe_causes(problems))))
+    brief = may_have_secrets(effective)
+    message = result.summary if brief and result.summary else result.message
+    return "; ".join(filter(None, (message, describe_causes(problems, brief=brief))))

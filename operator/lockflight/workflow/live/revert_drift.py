@@ -154,7 +154,7 @@ async def _revert_if_allowed(
             replace(job, timeout=timeout, options=apply_options(effective), keep_definitions=True),
         )
         if not succeeded(result):
-            message = await message_with_causes(deps, Awaited(target.namespace, job.helm_release), result)
+            message = await message_with_causes(deps, Awaited(target.namespace, job.helm_release), result, effective)
             problems.append(f"{job.helm_release}: {redact(message, _secret_values(read))}")
     deps.metrics.count(
         "drift_corrections_total",
@@ -277,7 +277,7 @@ async def _roll_back_drifted(
         result = await deploy(deps, component, effective, action)
         if not succeeded(result):
             awaited = Awaited(target.namespace, name, "rollback")
-            problems.append(f"{name}: {await message_with_causes(deps, awaited, result)}")
+            problems.append(f"{name}: {await message_with_causes(deps, awaited, result, effective)}")
     return problems
 
 
