@@ -25,6 +25,16 @@ class NUnit(XmlTally):
         ("test-run", "test-results", "test-suite", "results"), _NUNIT_PARTS
     )
 
+    def __init__(self) -> None:
+        super().__init__()
+        self._states_tests = False
+
+    def totals(self) -> Totals:
+        """The totals of the run. Raises ReportError, also if only its totals speak of tests."""
+        if self._states_tests and not self.found.tests:
+            self.doubt = self.doubt or "its totals count tests, but it has no <test-case>, so it is incomplete"
+        return super().totals()
+
     def element(self, tag: str, parent: str, attributes: Mapping[str, str]) -> None:
         """Count a test. A suite can fail on its own: in its setup or teardown, or because it cannot be loaded."""
         if tag == "test-case":
@@ -36,6 +46,7 @@ class NUnit(XmlTally):
             result = _nunit_result(attributes)
             if result is None and "result" in attributes:
                 self.doubt = unknown_status(attributes["result"])
+            self._states_tests |= bool(stated(attributes, "total"))
             self.failed_at_least(int(result == FAILED))
             self.failed_at_least(stated(attributes, "failed", "failures", "errors", "invalid"))
         elif tag == "failure":

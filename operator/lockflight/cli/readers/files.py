@@ -4,6 +4,7 @@ import hashlib
 import os
 import re
 import shlex
+import zipfile
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -58,7 +59,9 @@ _DATA: Final = (".xml", ".json", ".jsonl", ".ndjson", *_TABLES)
 """Suffixes of files that may be a report of an unknown kind."""
 _LOGS: Final = (".log", "-output.txt")
 """What a test prints is no report, even if it is TAP."""
-_COMPRESSED: Final = re.compile(r"\.(?:xml|json|trx|jtl|sarif)\.(?:gz|bz2|xz|zst|zip)$")
+_COMPRESSED: Final = re.compile(r"\.(?:xml|jsonl?|ndjson|[ct]sv|trx|jtl|tap|sarif)\.(?:gz|bz2|xz|zst|zip)$")
+_ARCHIVE: Final = re.compile(r"\.(?:zip|7z|rar|tgz|tbz2|txz|tar(?:\.(?:gz|bz2|xz|zst))?)$")
+_IN_ARCHIVES: Final = (*_DATA, *chain.from_iterable(_ONLY_REPORTS.values()), "simulation.log")
 
 
 @dataclass(frozen=True, slots=True)
@@ -212,7 +215,7 @@ def _is_report(path: Path, formats: Collection[Format]) -> bool:
             msg = "it is not a regular file"
             raise ReportError(msg)
         return has_the_name or is_xml
-    if _COMPRESSED.search(name):
+    if _COMPRESSED.search(name) or (_ARCHIVE.search(name) and _may_contain_reports(path)):
         msg = "it is compressed, and may be a report: unpack it"
         raise ReportError(msg)
     if name == "simulation.log" and Format.TESTS in formats:
@@ -225,7 +228,7 @@ def _is_report(path: Path, formats: Collection[Format]) -> bool:
         return kind.family in formats and not (kind.advice and name.endswith(_LOGS))
     if not head:
         # Tools create their report when they start, and write it when they end.
-        return name.endswith(".json") or (name.endswith(".csv") and Format.TESTS in formats)
+        return name.endswith((".json", ".jsonl", ".ndjson")) or (name.endswith(_TABLES) and Format.TESTS in formats)
     if name.endswith(_DATA):
         text = decode(bounded.chunks(path, MAX_BYTES))
         if reason := suspicion(next(text, ""), text, formats, is_table=name.endswith(_TABLES)):
@@ -235,6 +238,21 @@ def _is_report(path: Path, formats: Collection[Format]) -> bool:
         msg = "it is truncated JSON, and may be the report of a run that was aborted"
         raise ReportError(msg)
     return False
+
+
+def _may_contain_reports(archive: Path) -> bool:
+    """Nothing is unpacked, so only a ZIP file, which lists its names, can show that it has none."""
+    if not archive.name.lower().endswith(".zip") or archive.stat().st_size > MAX_BYTES:
+        return True
+    try:
+        with zipfile.ZipFile(archive) as opened:
+            names = [name.lower() for name in opened.namelist()]
+    except (zipfile.BadZipFile, NotImplementedError, ValueError):
+        return archive.name != "trace.zip"
+    if any(name.endswith(".trace") and "/" not in name for name in names):
+        # A trace of Playwright has what the browser loaded.
+        names = [name for name in names if not name.startswith("resources/")]
+    return any(name.endswith(_IN_ARCHIVES) or _COMPRESSED.search(name) or _ARCHIVE.search(name) for name in names)
 
 
 def _head(path: Path) -> str:

@@ -1,6 +1,7 @@
 """NUnit, xUnit.net, Robot Framework, Cucumber, and load tests, alone and in folders with other files."""
 
 import json
+import zipfile
 from contextlib import suppress
 from pathlib import Path
 
@@ -293,6 +294,12 @@ SUSPECTS = {
     "junit.xml.gz": "\x1f",
     "empty.jtl": "",
     "empty.csv": "",
+    "empty.jsonl": "",
+    "empty.ndjson": "",
+    "damaged.zip": "PK",
+    "results.tar.gz": "\x1f",
+    "nunit3.xml": '<test-run total="5" passed="5" result="Passed"/>',
+    "nunit2.xml": '<test-results total="5" failures="0"><test-suite><results/></test-suite></test-results>',
 }
 COMPANIONS = {
     "a.txt": "Tests run: 1, Failures: 0",
@@ -328,6 +335,21 @@ def test_ordinary_companions_raise_no_alarm():
         Path("all", name).write_text(text)
     source = read_source(Path("all"))
     assert {path.name for path in source.ignored} == set(COMPANIONS)
+
+
+def test_an_archive_is_refused_if_it_may_contain_a_report():
+    def pack(name, *members):
+        with zipfile.ZipFile(Path("all", name), "w") as archive:
+            for member in members:
+                archive.writestr(member, "")
+
+    pack("trace.zip", "test.trace", "resources/1f.json")
+    pack("app.jar", "META-INF/pom.xml")
+    pack("screenshots.zip", "a.png")
+    assert len(read_source(Path("all")).ignored) == 3
+    pack("results.zip", "test.trace", "out/junit.xml")
+    with pytest.raises(ReportError, match=r"results\.zip: .*unpack it"):
+        read_source(Path("all"))
 
 
 def test_an_option_looks_only_at_its_own_family():
