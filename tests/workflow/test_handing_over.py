@@ -3,14 +3,18 @@
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.terms.plan import HelmStatus, Ref
+from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, Rendered
+from lockflight.workflow.helm import pruning
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.test_drift import DETECT, drift, look
 from tests.workflow.world import UAT, FakeWorld
@@ -62,6 +66,19 @@ async def test_a_back_out_applies_the_giving_component_again(
     assert fake.helm.calls[1:] == calls
     await look(fake)
     assert await drift(fake, "uat") == [], "the new revision is Lockflight's own"
+
+
+async def test_a_dropped_object_that_may_not_be_deleted_stops_no_promotion(
+    fake: FakeWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await _running(fake)
+    monkeypatch.setattr(pruning, "_delete_unused", AsyncMock(side_effect=RefusedError("may not delete")))
+    promotion = await _promote(fake, "2.0.0", {"api": [], "web": []})
+    await fake.settle()
+    await fake.sign_off(promotion, "bea")
+    await fake.settle()
+    assert await fake.phase(promotion) == "Succeeded"
+    assert reasons.REMOVAL_FAILED in fake.events.reasons
 
 
 async def test_a_crash_while_a_renamed_component_is_backed_out_changes_nothing() -> None:

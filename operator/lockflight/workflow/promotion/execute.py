@@ -7,6 +7,7 @@ It continues from the status and from what is in Helm's storage.
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from enum import StrEnum
@@ -329,7 +330,9 @@ async def _apply_components(
     if run.running.aborted.is_set():
         return Failure(run.running.abort_message, aborted=True)
     # The verification has to see what will run. Data waits for its result, because no rollback brings that back.
-    await prune(run)
+    with suppress(RefusedError):
+        # A refusal is no fault of the release. It is reported when this is tried again, after the verification.
+        await prune(run)
     await _begin_verification(run)
     return None
 
