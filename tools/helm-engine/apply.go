@@ -69,7 +69,8 @@ func (a *applier) one(target *resource.Info) error {
 			return err
 		}
 	}
-	if err := leaveFilled(target); err != nil {
+	left, err := leaveFilled(target)
+	if err != nil {
 		return err
 	}
 	if err := dropAccount(a.original.Get(target), target); err != nil {
@@ -81,10 +82,11 @@ func (a *applier) one(target *resource.Info) error {
 		return nil
 	case strings.HasPrefix(refusal.Error(), "failed to create typed "):
 		// A list has a key twice, such as the name of a variable, or the schema lacks a field.
-		return a.clientSide(target)
+		return left.during(func() error { return a.clientSide(target) })
 	case apierrors.IsInvalid(refusal):
 		// The manifest may exclude a field that the API server filled in, as strategy Recreate does with rollingUpdate.
-		if dropRollingUpdate(target) != nil || a.patch(target, types.StrategicMergePatchType) != nil || migrateFields(target) != nil {
+		patch := func() error { return a.patch(target, types.StrategicMergePatchType) }
+		if dropRollingUpdate(target) != nil || left.during(patch) != nil || migrateFields(target) != nil {
 			return refusal
 		}
 		return serverSide(target)
