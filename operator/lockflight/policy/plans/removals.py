@@ -306,6 +306,13 @@ def may_lose_pods(live: Manifest, planned: Manifest) -> bool:
     return any(number not in wanted for number in _ordinals(live, replicas))
 
 
+def volumes_lost_by_revert(recorded: Manifest, live: Manifest, *, has_engine: bool) -> str:
+    """The volumes that Kubernetes deletes if a StatefulSet is applied again as recorded; empty if there are none."""
+    if not deletes_claims(recorded, "whenScaled"):
+        return ""
+    return _volumes_scaled_away(recorded, live, recorded, is_autoscaled=has_engine and autoscaled(live))
+
+
 def _volumes_scaled_away(recorded: Manifest, current: Manifest, planned: Manifest, *, is_autoscaled: bool) -> str:
     """The volumes of the pods that a StatefulSet no longer has once ``planned`` is applied; empty if there are none."""
     running, wanted = field_of(current, "spec", "replicas"), field_of(planned, "spec", "replicas")

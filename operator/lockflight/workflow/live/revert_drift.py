@@ -22,7 +22,10 @@ from lockflight.policy.environments.revisions import (
 )
 from lockflight.policy.environments.settings import drift_interval, drift_mode
 from lockflight.policy.environments.targets import with_newest_revisions
+from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import Drift, describe_differences
+from lockflight.policy.plans.data_objects import deletes_claims, object_name
+from lockflight.policy.plans.removals import volumes_lost_by_revert
 from lockflight.policy.promotion.revert_decision import (
     closed_gates,
     redeploy_command,
@@ -118,6 +121,8 @@ async def _revert_if_allowed(
     if not isinstance(current_drift, Drift) or current_drift.digest != drift.digest:
         # The drift has changed meanwhile. The next round checks again.
         return environment
+    if data_loss := await _find_data_loss(deps, target, current_drift):
+        return await _report_not_reverted(deps, environment, row, target, data_loss)
     await deps.leadership.fence()
     reinstall_jobs = _reinstall_jobs(read, target, current_drift.to_reinstall)
     if isinstance(reinstall_jobs, str):
@@ -175,6 +180,23 @@ async def _revert_if_allowed(
             )
     deps.events.emit(environment, Severity.WARNING if problems else Severity.NORMAL, reasons.DRIFT_CORRECTION, message)
     return await _save(deps, environment, row.with_fields(revert=intent.with_fields(message=message[:1024])))
+
+
+async def _find_data_loss(deps: Deps, target: TargetStatus, drift: Drift) -> str:
+    """Why the revert would delete data, which nobody has approved; empty if it would not."""
+    namespace, has_engine = target.namespace, not deps.options.helm_program
+    for name, revision in drift.to_roll_back:
+        recorded = await deps.helm.recorded(namespace, name, revision)
+        objects = recorded.objects if recorded is not None else ()
+        deleting = {ref_of(obj, namespace): obj for obj in objects if deletes_claims(obj, "whenScaled")}
+        live = (await deps.target.live(namespace, tuple(deleting), pods=False)).objects if deleting else {}
+        for ref, obj in live.items():
+            if volumes := volumes_lost_by_revert(deleting[ref], obj, has_engine=has_engine):
+                return (
+                    f"it would shrink {ref}, and delete {volumes}: scale it back by hand, or deploy a release that "
+                    f"keeps the pods or has --delete-data {object_name(deleting[ref], namespace)}"
+                )
+    return ""
 
 
 def _reinstall_jobs(
