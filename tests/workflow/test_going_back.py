@@ -13,7 +13,7 @@ from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering
 from tests.fakes.tools import unpacked
 from tests.workflow.test_deployers import ARGO_CD, TARGET, ToolWorld, image
-from tests.workflow.test_drift import look
+from tests.workflow.test_drift import drift, look, scaled
 from tests.workflow.world import INTEGRATION, FakeWorld
 
 Object = Mapping[str, Any]
@@ -154,3 +154,43 @@ async def test_the_role_that_lets_it_write_the_key_may_be_in_another_component(f
         assert await fake.phase(promotion) == phase
         fake.helm.fail("payments-app")
     assert (fake.cluster.owned, (await fake.status("Environment", "integration")).get("drift", [])) == ([], [])
+
+
+@pytest.mark.parametrize(("kind", "is_removed"), [("Secret", False), ("ConfigMap", True)])
+async def test_a_back_out_leaves_the_keys_of_a_secret(fake: FakeWorld, kind: str, is_removed: bool) -> None:
+    def add(obj: Object) -> Object:
+        entry = {"manager": "kubectl-edit", "operation": "Update", "fieldsV1": {"f:data": {"f:token": {}}}}
+        added = {"data": {"own": "YQ==", "token": "Yg=="}, "metadata": {**obj["metadata"], "managedFields": [entry]}}
+        is_deploying = len(fake.helm.calls) > 1
+        return {**obj, **added} if obj["kind"] == kind and is_deploying else obj
+
+    keys = {"apiVersion": "v1", "kind": kind, "metadata": {"name": "keys"}, "data": {"own": "YQ=="}}
+    fake.helm._render, fake.helm.mutate = lambda job: Rendered((*rendering(job).objects, keys)), add
+    await fake.environment("integration", {**INTEGRATION, "drift": {"mode": "Detect"}})
+    await _deploy(fake, "1.0.0")
+    fake.helm.fail("payments-app")
+    assert await fake.phase(await _deploy(fake, "1.1.0")) == "RolledBack"
+    assert bool(fake.cluster.owned) is is_removed
+
+
+@pytest.mark.parametrize(
+    ("replicas", "policy", "is_reverted"), [(3, "Delete", False), (1, "Delete", True), (3, "Retain", True)]
+)
+async def test_a_drift_correction_deletes_no_volume(
+    fake: FakeWorld, replicas: int, policy: str, is_reverted: bool
+) -> None:
+    spec = {
+        "replicas": 2,
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}}],
+        "persistentVolumeClaimRetentionPolicy": {"whenScaled": policy},
+    }
+    database = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db"}, "spec": spec}
+    fake.helm._render = lambda _: Rendered((database,))
+    await fake.environment("integration", {**INTEGRATION, "drift": {"mode": "Correct"}})
+    await _deploy(fake, "1.0.0")
+    fake.helm.mutate = scaled(replicas)
+    await look(fake)
+    await look(fake)
+    (row,) = await drift(fake)
+    assert (("rollback without hooks", "payments-app") in fake.helm.calls) is is_reverted
+    assert ("delete the volumes of pods db-2" in row["revert"]["message"]) is not is_reverted

@@ -124,3 +124,21 @@ async def test_an_object_that_a_held_release_has_taken_is_compared_with_that_one
     fake.clock.advance(timedelta(hours=1))
     await look(fake)
     assert [row["count"] for row in await drift(fake, "uat")] == [1]
+
+
+async def test_a_held_failure_names_what_is_still_there(fake: FakeWorld) -> None:
+    await _running(fake, onFailure="Hold")
+    fake.helm.mutate = lambda obj: as_helm_applies(obj, "payments-web", fake.target("uat"))
+    fake.helm.fail("payments-next")
+    promotion = await _promote(fake, "2.0.0", {"site": ["other"], "next": []})
+    await fake.settle()
+    assert "; still there from an earlier release: ConfigMap settings; left" in await fake.succeeded_message(promotion)
+
+
+async def test_a_renamed_component_is_no_first_deployment(fake: FakeWorld) -> None:
+    await _running(fake)
+    fake.helm.fail("payments-site")
+    promotion = await _promote(fake, "2.0.0", {"site": ["other"]})
+    await fake.settle()
+    message = await fake.succeeded_message(promotion)
+    assert message.endswith("uninstalled, and the earlier ones still run: payments-api 1.0.0, payments-web 1.0.0")

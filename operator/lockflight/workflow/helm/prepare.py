@@ -1,7 +1,7 @@
 """Before Helm applies: compare what it would apply with the plan, and take over fields that others added."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import timedelta
 
@@ -133,20 +133,30 @@ _PAUSES = tuple(timedelta(seconds=each) for each in (0, 0, 0, 0.1, 0.2, 0.4, 0.8
 
 
 async def reclaim_fields(
-    deps: Deps, namespace: str, helm_release: str, revisions: Sequence[Revision], effective: EffectiveEnvironment | None
+    deps: Deps,
+    namespace: str,
+    helm_release: str,
+    revisions: Sequence[Revision],
+    effective: EffectiveEnvironment | None,
+    *,
+    keeps_secrets: bool = False,
 ) -> None:
     """Take over fields that are not in Helm's manifest, before Helm applies the next one.
 
-    Fields in ``spec.drift.ignore`` and those of controllers and allowed writers keep their owners. Raises PortError.
+    Fields in ``spec.drift.ignore`` and those of controllers and allowed writers keep their owners. With
+    ``keeps_secrets``, so do all keys of Secrets, because no approver has seen them go. Raises PortError.
     """
     history = [r for r in revisions if r.helm_release == helm_release]
     last_revision = max((r for r in history if r.status is HelmStatus.DEPLOYED), key=lambda r: r.revision, default=None)
     if last_revision is None:
         return
+    spared = ("Secret",) if keeps_secrets else ()
     for pause in _PAUSES:
         await deps.clock.sleep(pause)
         try:
-            await _reclaim_once(deps, namespace, last_revision, effective.spec if effective else None, revisions)
+            await _reclaim_once(
+                deps, namespace, last_revision, effective.spec if effective else None, revisions, spared
+            )
         except ConflictError:
             # Somebody changed the object meanwhile: read it again.
             continue
@@ -157,13 +167,18 @@ async def reclaim_fields(
 
 
 async def _reclaim_once(
-    deps: Deps, namespace: str, last_revision: Revision, spec: EnvironmentSpec | None, revisions: Sequence[Revision]
+    deps: Deps,
+    namespace: str,
+    last_revision: Revision,
+    spec: EnvironmentSpec | None,
+    revisions: Sequence[Revision],
+    spared_kinds: Collection[str],
 ) -> None:
     recorded = await deps.helm.recorded(namespace, last_revision.helm_release, last_revision.revision)
     writes = []
     objects = recorded.objects if recorded else ()
     for obj, paths in await read_removed_fields(deps, namespace, spec, objects, revisions):
         fields = assign_to_helm(obj, paths)
-        if fields is not None:
+        if fields is not None and obj.get("kind") not in spared_kinds:
             writes.append(deps.target.own_fields(namespace, obj, fields))
     await asyncio.gather(*writes)

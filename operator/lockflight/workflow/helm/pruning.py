@@ -29,6 +29,7 @@ from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.ownership import is_owned_by, metadata_to_hand_over, metadata_to_leave_behind, owner_of
 from lockflight.policy.plans.data_objects import claim_templates, has_keys, holds_data, object_name
 from lockflight.policy.plans.definitions import DIGEST_LABEL, is_definition
+from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.plans.removals import LiveData, claims_of, is_custom
 from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
 from lockflight.policy.tools.artifact import is_kept
@@ -76,7 +77,7 @@ async def plan_transfer(
             spared.append(ref)
         elif not stands_in_the_way(live):
             delayed.append(ref)
-    donors = await _donors_with_tools(run, helm_release, {keys[ref] for ref in taken})
+    donors = await donors_with_tools(run, helm_release, {keys[ref] for ref in taken})
     return replace(component, transfer=Transfer(tuple(spared), tuple(delayed), taken, donors))
 
 
@@ -84,7 +85,7 @@ async def _find_taken(
     run: Run, component: Component, objects: Mapping[Identity, Manifest], action: HelmJob | Rollback
 ) -> dict[Ref, str] | HelmResult:
     """The existing objects that the component gets, with their owners. Those of other applications stay theirs."""
-    name, namespace, own = component.helm_release, namespace_in(run.namespace), _own_helm_releases(run)
+    name, namespace, own = component.helm_release, namespace_in(run.namespace), own_helm_releases(run)
     deployer = run.effective.spec.deployer if run.effective is not None else None
     helm_checks_owners = isinstance(action, HelmJob) and tool_in(deployer, cluster_of(run.namespace)) is None
     running = await _versions(run, (each for each in component.in_effect if each.status is HelmStatus.DEPLOYED))
@@ -138,26 +139,27 @@ def _planned(run: PlannedRun) -> dict[str, set[Identity]]:
     return planned
 
 
-async def _donors_with_tools(run: Run, helm_release: str, taken: set[Identity]) -> tuple[Component, ...]:
+async def donors_with_tools(run: Run, helm_release: str, taken: set[Identity]) -> tuple[Component, ...]:
+    """The other components whose tools would bring back one of the ``taken`` objects."""
     if not taken or not any(each.tool for each in run.revisions):
         return ()
     revisions = await run.history()
-    others = (replace(run.component(name), revisions=revisions) for name in _own_helm_releases(run))
+    others = (replace(run.component(name), revisions=revisions) for name in own_helm_releases(run))
     with_tools = [each for each in others if each.helm_release != helm_release and each.tools]
     return tuple([each for each in with_tools if not taken.isdisjoint(await _versions(run, each.in_effect))])
 
 
 async def has_lost_objects(run: Run, revision: Revision) -> bool:
     """Whether another component has applied objects of a revision since."""
-    others = set(_own_helm_releases(run)) - {revision.helm_release}
+    others = set(own_helm_releases(run)) - {revision.helm_release}
     refs = [ref_of(obj, run.namespace) for obj in (await _objects(run, revision)).values()] if others else []
     found = await _readable(run, refs, run.deps.target.metadata)
     return any(owner_of(live, namespace_in(run.namespace)) in others for live in found.values())
 
 
 async def find_donors(run: Run, verified: Mapping[str, Revision | None]) -> list[Revision]:
-    """Of the ``verified`` revisions, those with objects that an unverified revision of another component has."""
-    own = _own_helm_releases(run)
+    """Of the ``verified`` revisions, those with objects that another component has replaced, or has unverified."""
+    own = own_helm_releases(run)
     targets = {name: revision for name in own if (revision := verified.get(name)) is not None}
     donors = []
     for name, target in targets.items():
@@ -168,7 +170,10 @@ async def find_donors(run: Run, verified: Mapping[str, Revision | None]) -> list
             and each.helm_release != name
             and each.revision > (targets[each.helm_release].revision if each.helm_release in targets else 0)
         ]
-        if unverified and (await _objects(run, target)).keys() & (await _versions(run, unverified)).keys():
+        replaced = {each for row in run.status.components if row.helm_release != name for each in row.replaced}
+        objects = await _objects(run, target) if unverified or replaced else {}
+        is_deleted = not replaced.isdisjoint(map(kind_and_name, objects.values()))
+        if is_deleted or (objects and objects.keys() & (await _versions(run, unverified)).keys()):
             donors.append(target)
     return donors
 
@@ -203,6 +208,22 @@ async def settle(run: Run, *, deletes: bool) -> list[str]:
     # The failure may have come between the preparation of the objects and the revision.
     kept = await _settle(run, replace(account, unsettled=account.versions.keys()), (), deletes=deletes)
     return [*kept.values()]
+
+
+async def find_leftovers(run: Run) -> list[str]:
+    """After a failure that is left as it is, the objects that a success would have deleted, workloads first."""
+    account, namespace, own = await _read_account(run), namespace_in(run.namespace), own_helm_releases(run)
+    newest = (newest_revision(run.revisions, row.helm_release) for row in run.status.components)
+    wanted = set(await _versions(run, filter(None, newest)))
+    if isinstance(run, PlannedRun):
+        wanted.update(*(await asyncio.to_thread(_planned, run)).values())
+    dropped = {key: each for key, each in account.versions.items() if key not in wanted}
+    left = sorted(
+        (not has_pods(live), str(ref))
+        for ref, live in (await _read_live(run, dropped)).values()
+        if owner_of(live, namespace) in own and (is_spared(live) or not is_kept(live))
+    )
+    return [name for _, name in left]
 
 
 async def uninstall_component(
@@ -256,7 +277,7 @@ class _Account:
 async def _read_account(run: Run, leaving: str = "") -> _Account:
     history = replace(run.target_history, revisions=await run.history())
     versions, holders, unsettled = defaultdict[Identity, list[Manifest]](list), dict[Identity, list[str]](), set()
-    for name in dict.fromkeys((*_own_helm_releases(run), *filter(None, [leaving]))):
+    for name in dict.fromkeys((*own_helm_releases(run), *filter(None, [leaving]))):
         in_effect = revisions_in_effect(history.revisions, name) if name != leaving else ()
         recent, held = set[Identity](), set[Identity]()
         for revision in dict.fromkeys((*recent_revisions(history, name), *in_effect)):
@@ -273,7 +294,7 @@ async def _read_account(run: Run, leaving: str = "") -> _Account:
 
 async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, deletes: bool) -> dict[Ref, str]:
     """Returns the objects that are kept for their data, with their names."""
-    namespace, own = namespace_in(run.namespace), {*_own_helm_releases(run), account.leaving} - {""}
+    namespace, own = namespace_in(run.namespace), {*own_helm_releases(run), account.leaving} - {""}
     held, kept, gone = dict[Ref, Sequence[str]](), dict[Ref, str](), dict[Identity, Manifest]()
     unsettled = {key: account.versions[key] for key in sorted(account.unsettled)}
     for key, (ref, live) in (await _read_live(run, unsettled)).items():
@@ -315,7 +336,7 @@ async def _delete_unused(run: Run, account: _Account, objects: Mapping[Identity,
             await run.deps.target.delete_object(run.namespace, live, orphan=False)
 
 
-def _own_helm_releases(run: Run) -> list[str]:
+def own_helm_releases(run: Run) -> list[str]:
     """Those of the promotion, then those that earlier releases of its application have left."""
     names = [row.helm_release for row in run.status.components]
     if run.release is not None:

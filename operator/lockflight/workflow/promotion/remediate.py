@@ -14,6 +14,7 @@ from lockflight.policy.environments.revisions import helm_lock_message, newest_r
 from lockflight.policy.environments.running import describe_components, is_mixed
 from lockflight.policy.environments.waves import clusters_with_release, describe_waves, end_waves
 from lockflight.policy.environments.way_back import WayBack, way_back
+from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.promotion.canaries.progress import Goal
 from lockflight.policy.promotion.decision import remediation
@@ -25,7 +26,14 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.helm.deployers import deploy, halt_tools
 from lockflight.workflow.helm.go_back import with_kept_fields
 from lockflight.workflow.helm.prepare import reclaim_fields
-from lockflight.workflow.helm.pruning import find_donors, plan_transfer, settle, takes_workloads, uninstall_component
+from lockflight.workflow.helm.pruning import (
+    find_donors,
+    find_leftovers,
+    plan_transfer,
+    settle,
+    takes_workloads,
+    uninstall_component,
+)
 from lockflight.workflow.helm.replace import replace_for_rollback
 from lockflight.workflow.helm.run import Failure, PlannedRun, Run, succeeded, with_causes
 from lockflight.workflow.helm.start_problems import Awaited
@@ -107,6 +115,8 @@ async def remediate(run: Run, failure: Failure | None) -> None:
         run.status = run.status.with_fields(left=left or None)
         has_failed_to_return = bool(problems) or run.promotion.spec.action is Action.ROLLBACK
         problems += await _describe_what_is_left(run, left, in_any_case=has_failed_to_return)
+        if remediation == "Hold" and (leftovers := await find_leftovers(run)):
+            problems.append(f"still there from an earlier release: {join_names(leftovers, 6)}")
     await _finish_remediation(run, failure, remediation, problems, deleted=deleted, kept=describe_kept(kept))
 
 
@@ -298,7 +308,9 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
     else:
         action, description = "rollback", f"rollback of {row.helm_release} to revision {row.previous_revision}"
         await run.expect(row.helm_release, next_revision(run.revisions, row.helm_release))
-        await reclaim_fields(run.deps, run.namespace, row.helm_release, run.revisions, run.effective)
+        await reclaim_fields(
+            run.deps, run.namespace, row.helm_release, run.revisions, run.effective, keeps_secrets=True
+        )
         result = await _roll_back(run, row)
     result = run.timed(action, result, (clock.now() - started_at).total_seconds())
     is_done = succeeded(result)
@@ -338,6 +350,8 @@ async def _finish_remediation(
     phase = Phase.ABORTED if failure.aborted else ended
     # The message about a deleted namespace says what to do.
     outcome = "" if deleted else _OUTCOMES["Hold" if problems else remediation]
+    if outcome == _OUTCOMES["Uninstall"] and (earlier := run.target_history.running()):
+        outcome = f"the new components are uninstalled, and the earlier ones still run: {describe_components(earlier)}"
     clusters = describe_waves(run.promotion, waves)
     if remediation == "Hold" and _gives_way(run, failure):
         phase, outcome, clusters = Phase.SUPERSEDED, "the release stays deployed, but is not verified", ""
