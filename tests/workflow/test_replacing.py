@@ -6,6 +6,7 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
+from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.ports.errors import RefusedError, UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
 from tests.fakes.helm import rendering
@@ -114,6 +115,31 @@ async def test_an_object_of_another_helm_release_is_never_deleted(running: FakeW
     promotion = await _promote(running, "1.1.0", {"service": "other"}, replace=DB)
     assert "it does not belong to Helm release payments-app" in await running.succeeded_message(promotion)
     assert running.cluster.deleted == []
+
+
+async def _rename(fake: FakeWorld, version: str, values: dict[str, Any], **spec: Any) -> str:
+    fake.helm.mutate = lambda obj: as_helm_applies(obj, "payments-app", fake.target("integration"))
+    release = await fake.release(version, values={"site": {"service": "other", **values}}, **spec)
+    promotion = await fake.promote(release, "integration")
+    await fake.settle()
+    return promotion
+
+
+async def test_an_object_that_moves_is_named_and_replaced_like_any_other(running: FakeWorld) -> None:
+    assert await running.gate(await _rename(running, "1.1.0", {}), "Binding") == reasons.IMMUTABLE_FIELD
+    fixed = await _rename(running, "1.1.1", {}, replace=DB)
+    assert (await running.phase(fixed), running.cluster.deleted[0]) == ("Succeeded", ORPHANED)
+
+    running.helm.mutate = lambda obj: as_helm_applies(obj, "payments-site", running.target("integration"))
+    running.cluster.deleted.clear()
+    back = await running.promote("payments-1.0.0", "integration", name="back", action="Rollback")
+    await running.settle()
+    assert (await running.phase(back), running.cluster.deleted[0]) == ("Succeeded", ORPHANED)
+
+
+async def test_the_giving_component_brings_a_deleted_object_back_if_helm_never_starts(running: FakeWorld) -> None:
+    promotion = await _rename(running, "1.1.0", {"surprise": True}, replace=DB)
+    assert (await running.phase(promotion), running.helm.calls[-1]) == ("RolledBack", ("rollback", "payments-app"))
 
 
 async def test_a_rollback_may_replace_what_the_releases_since_then_named(running: FakeWorld) -> None:

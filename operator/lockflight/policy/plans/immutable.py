@@ -17,6 +17,7 @@ from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.placement import further_namespace
 from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
+from lockflight.policy.terms.versions import version_order
 
 _RBAC: Final = "rbac.authorization.k8s.io"
 _SELECTOR: Final = ("spec.selector",)
@@ -110,9 +111,16 @@ def allowed_replacements(
         r.helm_release: r.revision for r in sorted(revisions, key=lambda r: r.revision) if r.release_digest == digest
     }
     for revision in revisions:
-        if revision.revision > own.get(revision.helm_release, revision.revision):
-            later = by_digest.get(revision.release_digest)
-            allowed.update((later.spec.replace if later is not None else None) or ())
+        other = by_digest.get(revision.release_digest)
+        if other is None or not other.spec.replace:
+            continue
+        if revision.helm_release in release.spec.helm_releases():
+            is_later = revision.revision > own.get(revision.helm_release, revision.revision)
+        else:
+            # The history of a component that was added or renamed since has no revision to compare with.
+            is_later = version_order(other.spec.version) > version_order(release.spec.version)
+        if is_later:
+            allowed.update(other.spec.replace)
     return frozenset(allowed)
 
 

@@ -10,7 +10,7 @@ from typing import Final
 from lockflight.api.common import format_duration
 from lockflight.api.promotion import Action, ComponentStatus
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED
-from lockflight.policy.environments.pruning import is_spared
+from lockflight.policy.environments.pruning import by_identity, identity, is_spared
 from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.plans.approved_objects import ApprovedObjects, Manifest, Objects
@@ -29,6 +29,7 @@ from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.helm.carry_over import create_successor, discard_copy, set_keys_aside
 from lockflight.workflow.helm.deployers import stop_tools
+from lockflight.workflow.helm.pruning import donors_with_tools, own_helm_releases
 from lockflight.workflow.helm.run import PlannedRun, Run
 
 _POLL: Final = timedelta(milliseconds=250)
@@ -48,9 +49,10 @@ async def replace_for_upgrade(run: PlannedRun, component: PlannedComponent, job:
     # Without a revision, there may still be objects that an uninstall has kept.
     running = await run.deps.helm.recorded(run.namespace, helm_release, in_place[0].revision) if in_place else None
     plan = run.planned.approved[component.name].of(job.revision)
-    expected = tuple(
-        expected_objects(job.approved.planned, plan, running.objects if running is not None else (), run.namespace)
-    )
+    others = [name for name in own_helm_releases(run) if name != helm_release]
+    moved = (obj for each in await _objects_in_effect(run, job.approved.planned, others) for obj in each)
+    before = (*moved, *(running.objects if running is not None else ()))
+    expected = tuple(expected_objects(job.approved.planned, plan, before, run.namespace))
     if goes_back:
         allowed |= await _replaced_to_return(run, helm_release, expected)
     return await _replace_all(run, helm_release, expected, allowed)
@@ -97,7 +99,9 @@ async def recorded_objects(run: Run, helm_release: str, revision: int) -> Object
 
 async def suspects_in_rollback(run: Run, helm_release: str, objects: Objects) -> Objects:
     """Those of ``objects`` that the API server may refuse. Raises PortError."""
-    changed = candidates(objects, await _objects_in_effect(run, helm_release), run.namespace)
+    changed = candidates(
+        objects, await _objects_in_effect(run, objects, [helm_release, *own_helm_releases(run)]), run.namespace
+    )
     # A claim can also have grown without a release.
     claims = (obj for obj in objects if obj.get("kind") == "PersistentVolumeClaim")
     return tuple({id(obj): obj for obj in (*(each.obj for each in changed), *claims)}.values())
@@ -116,16 +120,20 @@ async def _replaced_to_return(run: Run, helm_release: str, objects: Objects) -> 
     """The immutable ConfigMaps and Secrets among ``objects``, unless it is enough that they stay immutable."""
     if not any(map(has_keys, objects)):
         return frozenset()
-    running = (obj for each in await _objects_in_effect(run, helm_release) for obj in each)
+    running = (obj for each in await _objects_in_effect(run, objects, own_helm_releases(run)) for obj in each)
     kept = {field.object for field in _component(run, helm_release).kept or ()}
     return frozenset(kind_and_name(obj) for obj in running if is_replaced_to_return(obj)) - kept
 
 
-async def _objects_in_effect(run: Run, helm_release: str) -> list[Objects]:
-    """Of each revision that may have left something. After a failed rollback, Helm counts none as deployed."""
-    deps, revisions = run.deps, run.component(helm_release).in_effect
-    recorded = [await deps.revision_cache.recorded(deps.helm, run.namespace, each) for each in revisions]
-    return [each.objects for each in recorded if each is not None]
+async def _objects_in_effect(run: Run, objects: Objects, helm_releases: Sequence[str]) -> list[Objects]:
+    """``objects`` as in each revision that may have left something, even if Helm counts none as deployed."""
+    deps, wanted, found = run.deps, by_identity(objects, run.namespace), list[Objects]()
+    for revision in (each for name in dict.fromkeys(helm_releases) for each in run.component(name).in_effect):
+        if (recorded := await deps.revision_cache.recorded(deps.helm, run.namespace, revision)) is not None:
+            found.append(
+                tuple(obj for key, obj in by_identity(recorded.objects, run.namespace).items() if key in wanted)
+            )
+    return found
 
 
 def _component(run: Run, helm_release: str) -> ComponentStatus:
@@ -154,21 +162,23 @@ async def _replace(run: Run, helm_release: str, obj: Manifest, objects: Objects,
     before = _component(run, helm_release).replaced
     refusal = await target.refused_update(run.namespace, obj)
     if refusal is not None:
-        if not belongs_to(refusal.live, helm_release, run.namespace):
+        if not any(belongs_to(refusal.live, each, run.namespace) for each in own_helm_releases(run)):
             msg = f"it does not belong to Helm release {helm_release}: rename it in the chart"
             raise _NotReplacedError(msg)
         await set_keys_aside(run, obj, refusal.live, objects)
         if name not in before:
             await _record(run, helm_release, (*before, name))
         # Argo CD or Flux would bring the old object back at once.
-        component = run.component(helm_release)
-        if (failure := await stop_tools(run.deps, component, run.timeout)) is not None:
-            raise _NotReplacedError(failure.message)
+        donors = await donors_with_tools(run, helm_release, {identity(obj, run.namespace)})
+        components = (run.component(helm_release), *donors)
+        for component in components:
+            if (failure := await stop_tools(run.deps, component, run.timeout)) is not None:
+                raise _NotReplacedError(failure.message)
         try:
             await _delete(run, refusal.live, deadline, orphan=orphans_dependents(refusal.live, obj))
         except RefusedError:
             # Only a rollback pins the tool's object again.
-            if not component.tools:
+            if not any(component.tools for component in components):
                 await _record(run, helm_release, before)
             if name not in before:
                 await discard_copy(run, obj)

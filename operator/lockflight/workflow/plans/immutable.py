@@ -1,7 +1,7 @@
 """Find the objects of a plan that cannot be updated, by dry runs as the deployer."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from datetime import timedelta
 from typing import Final
 
@@ -9,8 +9,10 @@ import structlog
 
 from lockflight.api.release import Release
 from lockflight.api.replacing import MAX_FIELDS, MAX_REPLACED, ImmutableChange, Replacement
+from lockflight.policy.environments.pruning import Identity, by_identity
+from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.plans.approved_objects import Manifest, PackedApproval, identity_of
+from lockflight.policy.plans.approved_objects import Manifest, Objects, PackedApproval, identity_of
 from lockflight.policy.plans.immutable import (
     Candidate,
     allowed_replacements,
@@ -23,7 +25,6 @@ from lockflight.policy.plans.one_way import is_replaced_to_return
 from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, restore_secrets
 from lockflight.policy.terms.plan import PlannedComponent, Revision
 from lockflight.ports.errors import PortError
-from lockflight.ports.helm import Recorded
 from lockflight.ports.kubernetes import RefusedUpdate
 from lockflight.workflow.plans.one_way import find_kept_values
 from lockflight.workflow.plans.rendering import redact
@@ -71,7 +72,11 @@ async def _check_component(
     fresh: bool,
     rollback: bool,
 ) -> tuple[ImmutableChange, ...]:
-    in_place, now = revisions_in_place(revisions, component.helm_release), deps.clock.now()
+    releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
+    names = {*release.spec.helm_releases(), *obsolete_helm_releases(revisions, release, releases)}
+    own = revisions_in_place(revisions, component.helm_release)
+    others = [each for name in sorted(names - {component.helm_release}) for each in revisions_in_place(revisions, name)]
+    in_place, now = (*own, *others), deps.clock.now()
     if not in_place:
         return ()
     key = f"{component.name}/rollback" if rollback else component.name
@@ -80,14 +85,17 @@ async def _check_component(
         return last.changes
     namespace, approval = planned.plan.namespace, planned.approved[component.name]
     try:
-        recorded = [await deps.revision_cache.recorded(deps.helm, namespace, revision) for revision in in_place]
-        suspects = await asyncio.to_thread(
-            _candidates, approval, planned.stand_ins, [r for r in recorded if r], namespace
-        )
+        recorded = [each async for each in _read_objects(deps, namespace, own)]
+        # What is new to the component may come from another one.
+        new = await asyncio.to_thread(_new_objects, approval, recorded, namespace) if others else set()
+        moved = [
+            tuple(obj for key, obj in by_identity(objects, namespace).items() if key in new)
+            async for objects in _read_objects(deps, namespace, others if new else ())
+        ]
+        suspects = await asyncio.to_thread(_candidates, approval, planned.stand_ins, recorded, moved, namespace)
     except (PortError, SecretsRepeatedError):
         # The gates report storage that cannot be read, and the deployment such a chart.
         return ()
-    releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
     allowed = allowed_replacements(release, revisions, releases.by_digest)
     results = await asyncio.gather(
         *(_dry_run(deps, planned, component, suspect, allowed, rollback=rollback) for suspect in suspects)
@@ -97,15 +105,27 @@ async def _check_component(
     return changes
 
 
+async def _read_objects(deps: Deps, namespace: str, revisions: Sequence[Revision]) -> AsyncIterator[Objects]:
+    for revision in revisions:
+        if (recorded := await deps.revision_cache.recorded(deps.helm, namespace, revision)) is not None:
+            yield recorded.objects
+
+
+def _new_objects(approval: PackedApproval, recorded: Sequence[Objects], target: str) -> set[Identity]:
+    running = by_identity(recorded[0] if recorded else (), target)
+    return by_identity(approval.of(2).planned, target).keys() - running.keys()
+
+
 def _candidates(
-    approval: PackedApproval, stand_ins: StandIns, recorded: Sequence[Recorded], target: str
+    approval: PackedApproval, stand_ins: StandIns, recorded: Sequence[Objects], moved: Sequence[Objects], target: str
 ) -> tuple[Candidate, ...]:
-    if not recorded:
+    if not recorded and not any(moved):
         return ()
     upgrade = approval.of(2)
     objects = restore_secrets(upgrade.planned, stand_ins)
-    expected = expected_objects(objects, upgrade, recorded[0].objects, target, checksums=not stand_ins)
-    found = candidates(expected, [revision.objects for revision in recorded], target)
+    running = tuple(obj for each in (*moved, *recorded[:1]) for obj in each)
+    expected = expected_objects(objects, upgrade, running, target, checksums=not stand_ins)
+    found = candidates(expected, (*recorded, *moved), target)
     if not found or approval.install == approval.upgrade:
         return found
     # A name that contains the number of the revision is a new one each time.
