@@ -46,9 +46,10 @@ class Way:
         """The UIDs of the environments."""
         return {name: each.metadata.uid for name, each in self.environments.items()}
 
-    def command(self, text: str) -> str:
-        """A command for this stack."""
-        return f"lockflight -n {self.release.metadata.namespace} {text}"
+    @property
+    def stack(self) -> str:
+        """The namespace of the release."""
+        return self.release.metadata.namespace
 
 
 def find_dead_end(way: Way, environment: str, now: datetime) -> DeadEnd | None:
@@ -73,7 +74,7 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
     passage = next(rows, None) if was_deployed_to(release, name, way.uids) else None
     if passage is not None and passage.signed:
         return None
-    again = way.command(f"promote {release.metadata.name} --env {name}")
+    again = f"lockflight -n {way.stack} promote {release.metadata.name} --env {name}"
     if passage is not None and (cause := passage.withdrawn or passage.unhealthy):
         message = f"its result in {name} no longer counts ({cause}): when that is settled, run {again}"
         return DeadEnd(name, reasons.UPSTREAM_RESULT_WITHDRAWN, message)
@@ -95,7 +96,7 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
 def _ended(way: Way, promotion: Promotion) -> DeadEnd:
     name, result = promotion.metadata.name, find(promotion.status.conditions, reasons.SUCCEEDED)
     cause = f": {result.message}" if result and result.message else ""
-    message = f"promotion {name} ended {promotion.status.phase}{cause}; see {way.command(f'why {name}')}"
+    message = f"promotion {name} ended {promotion.status.phase}{cause}; see lockflight -n {way.stack} why {name}"
     return DeadEnd(promotion.spec.environment_ref.name, reasons.PROMOTION_ENDED, message)
 
 
@@ -134,7 +135,8 @@ def _not_automatic(way: Way, name: str, promote: str) -> DeadEnd | None:
     if not effective.spec.auto_promote:
         return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{name} takes no release automatically: run {promote} --wait")
     if release.hold is not None:
-        message = f"it is on hold ({release.hold.reason}): run {way.command(f'unhold {release.metadata.name}')}"
+        command = f"lockflight -n {way.stack} unhold {release.metadata.name}"
+        message = f"it is on hold ({release.hold.reason}): run {command}"
         return DeadEnd(name, reasons.HELD, message)
     if (hold := hold_in_force(effective, release.spec.application)) is not None:
         return DeadEnd(name, reasons.HELD, f"{name} is paused ({hold.reason})", final=False)
