@@ -85,6 +85,30 @@ async def test_a_rollback_that_takes_pods_away_retains_their_volumes(
     assert message.endswith("so that no volume is deleted: StatefulSet db" if kept else "is verified")
 
 
+@pytest.mark.parametrize("later", [["size"], ["size", "owner"]])
+async def test_a_rollback_leaves_the_fields_that_a_crd_has_gained(fake: FakeWorld, later: list[str]) -> None:
+    def versions(fields: list[str], required: list[str]) -> list[Object]:
+        spec = {"type": "object", "properties": {name: {"type": "string"} for name in fields}, "required": required}
+        schema = {"type": "object", "properties": {"spec": spec}}
+        return [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}]
+
+    def chart(job: HelmJob) -> Rendered:
+        fields = list(job.values["fields"])
+        definition = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+        definition |= {"metadata": {"name": "queues.example.com"}, "spec": {"versions": versions(fields, fields)}}
+        return Rendered((*rendering(job).objects, definition))
+
+    fake.helm._render = chart
+    resources = {"clusterResources": ["customresourcedefinitions.apiextensions.k8s.io"]}
+    await fake.environment("integration", {**INTEGRATION, "target": resources})
+    await _deploy(fake, "1.0.0", fields=["size"])
+    await _deploy(fake, "1.1.0", fields=later)
+    message = await fake.succeeded_message(await _roll_back(fake))
+    has_gained = "owner" in later
+    assert [each.value for each in fake.helm.options[-1].kept] == [versions(later, ["size"])] * has_gained
+    assert message.endswith("CustomResourceDefinition queues.example.com" if has_gained else "is verified")
+
+
 async def test_a_deployment_keeps_nothing(fake: FakeWorld) -> None:
     await _grown(fake)
     assert await fake.gate(await _deploy(fake, "1.2.0"), "Binding") == reasons.IMMUTABLE_FIELD

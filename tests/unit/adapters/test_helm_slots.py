@@ -36,6 +36,9 @@ class Program:
     async def latest(self, *_: object, **__: object) -> None:
         """No revision."""
 
+    async def recorded(self, *_: object) -> None:
+        """No revision."""
+
     def note_change(self, *_: object) -> None:
         """Nothing is remembered."""
 

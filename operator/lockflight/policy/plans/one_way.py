@@ -19,12 +19,14 @@ from lockflight.policy.plans.approved_objects import Manifest, identity_of
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.plans.stored_fields import versions_with_later_fields
 
 FieldPath = tuple[str, ...]
 
 MAX_TRIED: Final = 32
 """How many fields of one object are tried, with one dry run each."""
 _WHEN_SCALED: Final = ("spec", "persistentVolumeClaimRetentionPolicy", "whenScaled")
+_VERSIONS: Final = ("spec", "versions")
 _NO_CONTENT: Final = frozenset({"apiVersion", "kind", "metadata", "status"})
 _ADDRESSES: Final = frozenset(
     {"clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy", "loadBalancerClass", "healthCheckNodePort"}
@@ -102,6 +104,14 @@ def retaining_volumes(stateful_set: Manifest) -> KeptValue:
     return KeptValue(identity_of(stateful_set), _namespace(stateful_set), _WHEN_SCALED, "Retain")
 
 
+def retaining_fields(definition: Manifest, live: Manifest) -> KeptValue | None:
+    """What lets a CRD return without erasing the fields that were added since; None if there are none."""
+    if versions_with_later_fields(definition, live) is None:
+        return None
+    versions = _kept_value(definition, live, _VERSIONS)
+    return KeptValue(identity_of(definition), _namespace(definition), _VERSIONS, versions)
+
+
 def is_replaced_to_return(live: Manifest) -> bool:
     """Whether a rollback needs no permission to replace the object: making it immutable needed none."""
     return has_keys(live) and live.get("immutable") is True
@@ -113,11 +123,16 @@ def describe_kept_fields(status: PromotionStatus) -> str:
     returned = (each for each in components if each.state in ("Deployed", "RolledBack"))
     fields = [field for each in returned for field in each.kept or ()]
     retaining = [field for field in fields if field.field == ".".join(_WHEN_SCALED)]
+    storing = [field for field in fields if field.object.startswith("CustomResourceDefinition/")]
+    others = [field for field in fields if field not in (*retaining, *storing)]
     topics = {
+        "later versions and fields stay, because objects may be stored with them": [
+            field.object.replace("/", " ", 1) for field in storing
+        ],
         "whenScaled is Retain until the next release, so that no volume is deleted": [
             field.object.replace("/", " ", 1) for field in retaining
         ],
-        "kept, because Kubernetes does not let it return": [str(field) for field in fields if field not in retaining],
+        "kept, because Kubernetes does not let it return": [str(field) for field in others],
     }
     return "; ".join(f"{topic}: {join_names(dict.fromkeys(names), 5)}" for topic, names in topics.items() if names)
 
@@ -154,7 +169,7 @@ def _may_stay(obj: Manifest, live: Manifest, path: FieldPath, refused: Sequence[
             is_headless = {at(each, "spec", "clusterIP") == "None" for each in (obj, live)}
             return path[-1] in _ADDRESSES and len(is_headless) == 1
         case ("apiextensions.k8s.io", "CustomResourceDefinition"):
-            return path == ("spec", "versions")
+            return path == _VERSIONS
         case ("apps", "StatefulSet") if path == ("spec", "volumeClaimTemplates"):
             return _claim_names(old) == _claim_names(new)
         case ("apps", "StatefulSet"):
@@ -171,7 +186,7 @@ def _kept_value(obj: Manifest, live: Manifest, path: FieldPath) -> Any:
     value, kind = copy.deepcopy(at(live, *path)), obj.get("kind")
     if kind == "CustomResourceDefinition":
         # The earlier versions return. Those in which objects may be stored have to stay beside them.
-        earlier = at(obj, *path)
+        earlier = versions_with_later_fields(obj, live) or at(obj, *path)
         stored = set(at(live, "status", "storedVersions") or ()) - {each["name"] for each in earlier}
         return [*earlier, *({**each, "storage": False} for each in value if each["name"] in stored)]
     if kind == "Job" and path == ("spec", "template"):

@@ -16,7 +16,7 @@ from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import deletes_claims
 from lockflight.policy.plans.immutable import expected_objects, kind_and_name
-from lockflight.policy.plans.one_way import KeptValue, retaining_volumes
+from lockflight.policy.plans.one_way import KeptValue, retaining_fields, retaining_volumes, with_kept
 from lockflight.policy.plans.removals import may_lose_pods
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import RefusedError
@@ -37,13 +37,13 @@ async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Actio
         objects = await recorded_objects(run, helm_release, action.revision.revision)
     else:
         objects = tuple(expected_objects(action.approved.planned, action.approved, (), run.namespace))
-    kept = await _retain_volumes(run, objects)
+    kept = await _retain_data(run, objects)
     earlier = _kept_before(run, helm_release, action.revision.revision) if isinstance(action, Rollback) else ()
     allowed = may_replace(run, helm_release)
     for manifest in await suspects_in_rollback(run, helm_release, objects):
         if kind_and_name(manifest) in allowed and manifest.get("kind") not in NEVER_REPLACED:
             continue
-        obj = as_helm_applies(manifest, helm_release, run.namespace)
+        obj = as_helm_applies(with_kept(manifest, kept), helm_release, run.namespace)
         try:
             refusal = await run.deps.target.refused_update(run.namespace, obj)
         except RefusedError:
@@ -62,15 +62,19 @@ async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Actio
     return replace(action, options=replace(action.options, kept=tuple(kept[:MAX_REPLACED])))
 
 
-async def _retain_volumes(run: Run, objects: Objects) -> list[KeptValue]:
-    """For the StatefulSets that would delete the volumes of the pods that the rollback takes away."""
+async def _retain_data(run: Run, objects: Objects) -> list[KeptValue]:
+    """For StatefulSets that would delete the volumes of pods, and for CRDs that would erase fields of objects."""
     deleting = {ref_of(obj, run.namespace): obj for obj in objects if deletes_claims(obj, "whenScaled")}
+    definitions = {ref_of(obj, run.namespace): obj for obj in objects if obj.get("kind") == "CustomResourceDefinition"}
+    refs = (*deleting, *definitions)
     try:
-        live = (await run.deps.target.live(run.namespace, tuple(deleting), pods=False)).objects if deleting else {}
+        live = (await run.deps.target.live(run.namespace, refs, pods=False)).objects if refs else {}
     except RefusedError:
         # The deployer will report it.
         return []
-    return [retaining_volumes(deleting[ref]) for ref, obj in live.items() if may_lose_pods(obj, deleting[ref])]
+    volumes = [retaining_volumes(obj) for ref, obj in deleting.items() if ref in live and may_lose_pods(live[ref], obj)]
+    fields = (retaining_fields(obj, live[ref]) for ref, obj in definitions.items() if ref in live)
+    return [*volumes, *filter(None, fields)]
 
 
 def _kept_before(run: Run, helm_release: str, revision: int) -> tuple[KeptField, ...]:
