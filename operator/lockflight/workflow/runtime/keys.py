@@ -297,7 +297,9 @@ def _of_status(obj: AnyObject) -> object:
         case FreezeWindow():
             return obj.status.lifted_at, obj.status.approvals, obj.status.governance
         case Environment():
-            return obj.status.approvals, obj.status.governance, obj.status.metrics_servers, invalid_queries(obj)
+            # A change shows which of the added fields it removes.
+            drift = tuple(each.digest for each in obj.status.drift if each.digest)
+            return obj.status.approvals, obj.status.governance, obj.status.metrics_servers, invalid_queries(obj), drift
         case ReleaseCalendar():
             return obj.status.approvals, obj.status.governance
         case Cluster():
