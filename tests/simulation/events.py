@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 from lockflight.policy.backup.orders import State
+from lockflight.workflow.gather.selftest import check_everything
 from tests.simulation.judge.model import FINAL, PRODUCTION
 from tests.simulation.memory import MemoryStage
 from tests.simulation.people import People
@@ -62,6 +63,8 @@ class Events(People):
         # The operator contacts clusters and tests policies regularly.
         if what in rules.clusters:
             world.clock.advance(timedelta(minutes=1))
+        elif what == "policies" and not begins and self.stage.is_running:
+            await check_everything(world.process.deps)
         return _TROUBLES[what][not begins]
 
     def _apply_troubles(self) -> None:

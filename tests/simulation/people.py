@@ -279,6 +279,9 @@ class People:
         skips_ticket = is_emergency_board and "Ticket" in model.rules.bypass
         fields |= {"comment": "Condition: only after the backup"} if condition else {}
         in_ticket = model.rules.tickets and not skips_ticket and not fields and ":" not in person
+        if in_ticket and facts.uses and facts.type == "Emergency" and self._ticket(manifest) is None:
+            # An emergency that was edited after its use gets no new ticket: people ratify it with their own login.
+            in_ticket = False
         if in_ticket:
             if (ticket := self._ticket(manifest)) is None:
                 return None

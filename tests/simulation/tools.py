@@ -1,6 +1,9 @@
 """Argo CD and Flux in memory, with an object for each component. They apply a digest as soon as it is pinned."""
 
 from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from datetime import timedelta
+from pathlib import Path
 from typing import Any
 
 from lockflight.api.address import namespace_in
@@ -8,6 +11,8 @@ from lockflight.api.deployer import CONSENT_ANNOTATION, DeployerType
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.tools import argocd, flux
 from lockflight.policy.tools.objects import Patch, Site, ToolObjects
+from lockflight.ports.charts import PulledChart
+from lockflight.ports.helm import HelmJob, HelmResult
 from tests.fakes.helm import FakeHelm
 from tests.fakes.tools import FakeTools, merged, unpacked
 
@@ -21,6 +26,23 @@ class Tools(FakeTools):
         super().__init__(helm, around)
         self._apply = apply
         self._objects: dict[tuple[str, str, str], Manifest] = {}
+        self._roll_back_own, helm.rollback = helm.rollback, self._roll_back
+
+    async def _roll_back(
+        self, namespace: str, name: str, number: int, timeout: timedelta, **options: Any
+    ) -> HelmResult:
+        """Helm can also return to a revision that was recorded for a tool, which has no job to run again."""
+        recorded = self._records.get((namespace, name, number))
+        if recorded is None:
+            return await self._roll_back_own(namespace, name, number, timeout, **options)
+        history = self._helm._kept[namespace, name]
+        index = next(index for index, each in enumerate(history) if each.revision.revision == number)
+        job = HelmJob(namespace, name, PulledChart("sha256:recorded", Path(), ""), recorded.values, timeout)
+        history[index] = replace(history[index], job=job, values=job.values)
+        try:
+            return await self._roll_back_own(namespace, name, number, timeout, **options | {"contents": ""})
+        finally:
+            history[index] = replace(history[index], job=None)
 
     def _object(self, site: Site, kind: str) -> Manifest:
         """As the platform team creates it."""
