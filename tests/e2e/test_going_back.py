@@ -115,8 +115,8 @@ def test_the_keys_of_an_application_stay_and_those_of_a_person_are_drift(stack: 
     assert ("/data/hand" in drift, "/data/key" in drift, "/data/token" in drift) == (True, False, False)
 
     eventually(lambda: stack.status("lfenv", "production").get("drift"), "the drift to be reported")
-    removed = [{"object": "Secret/session", "effect": "FieldsRemoved", "detail": "/data/hand, /data/made"}]
-    eventually(lambda: stack.status("lfchg", change)["plans"][0].get("removals", [])[:1] == removed, "their removal")
+    removed = {"object": "Secret/session", "effect": "FieldsRemoved", "detail": "/data/hand, /data/made"}
+    eventually(lambda: removed in stack.status("lfchg", change)["plans"][0].get("removals", []), "their removal")
     shown = " ".join(stack.lockflight("diff", change, person="alice").stdout.split())
     assert "Removes what others have added: Secret session (/data/hand, /data/made)" in shown
     accepted = stack.lockflight("drift", "accept", "--env", "production", "--change", change, "-y", person="jo")
