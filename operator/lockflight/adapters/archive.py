@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 _READ_ONLY = 0o440
 
-_LARGEST = 1024 * MIB
+_MAX_FILE_BYTES = 1024 * MIB
 """Far more than a record or a backup has."""
 
 
@@ -49,9 +49,9 @@ class FolderArchive:
     async def _run_in_thread(self, action: Callable[P, T], *arguments: P.args, **kwargs: P.kwargs) -> T:
         try:
             return await asyncio.to_thread(action, *arguments, **kwargs)
-        except OSError as problem:
-            msg = f"cannot access the archive in {self._folder}: {problem.strerror or problem}"
-            raise UnreachableError(msg) from problem
+        except OSError as error:
+            msg = f"cannot access the archive in {self._folder}: {error.strerror or error}"
+            raise UnreachableError(msg) from error
 
     def _put(self, name: str, content: bytes) -> None:
         path = self._folder / name
@@ -67,7 +67,7 @@ class FolderArchive:
 
     def _read(self, name: str) -> bytes | None:
         try:
-            return files.read(self._folder / name, _LARGEST)
+            return files.read(self._folder / name, _MAX_FILE_BYTES)
         except FileNotFoundError:
             return None
 
@@ -134,9 +134,9 @@ def open_archive(
         raise ValueError(msg)
     try:
         from lockflight.adapters.archive_s3 import S3Archive
-    except ImportError as problem:
+    except ImportError as error:
         msg = f"{location}: the library for S3 is not installed: pip install minio"
-        raise ValueError(msg) from problem
+        raise ValueError(msg) from error
     if lock not in ("Off", "Governance", "Compliance"):
         msg = f"{lock}: the lock must be Off, Governance or Compliance"
         raise ValueError(msg)

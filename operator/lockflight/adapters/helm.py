@@ -161,8 +161,8 @@ class HelmCli:
         """Roll back to ``revision``, keep its labels, and wait until ready."""
         try:
             recorded = await self._storage.recorded(namespace, helm_release, revision) if contents or hooks else None
-        except PortError as problem:
-            return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {problem}")
+        except PortError as error:
+            return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {error}")
         if contents and (recorded is None or not recorded.has_contents(contents)):
             return HelmResult(HelmOutcome.FAILED, changed_revision_message(namespace, helm_release, revision))
         limits = _Limits.of(timeout, recorded.objects if recorded and hooks else (), "rollback")
@@ -298,8 +298,8 @@ class HelmCli:
             if latest is None:
                 return HelmResult(HelmOutcome.SUCCEEDED)
             limits = _Limits.of(timeout, await self._recorded_objects(namespace, helm_release, latest), "delete")
-        except PortError as problem:
-            return refused_result(f"Helm's storage in {namespace}: {problem}")
+        except PortError as error:
+            return refused_result(f"Helm's storage in {namespace}: {error}")
         argv = ["uninstall", helm_release, "--wait=watcher", *_timeout(timeout)]
         return await self._run_revision_action(namespace, helm_release, argv, limits, options=options)
 
@@ -308,8 +308,8 @@ class HelmCli:
             try:
                 latest = await self._storage.latest(namespace, helm_release)
                 limits = _Limits.of(timeout, await self._recorded_objects(namespace, helm_release, latest), "test")
-            except PortError as problem:
-                return refused_result(f"Helm's storage in {namespace}: {problem}")
+            except PortError as error:
+                return refused_result(f"Helm's storage in {namespace}: {error}")
             args = ["test", helm_release, *_timeout(timeout)]
             result = await self._run(namespace, args, limits)
             if result.interrupted:
@@ -348,8 +348,8 @@ class HelmCli:
         listed_version = self._storage.last_listed_version(namespace, helm_release) if argv[0] == "upgrade" else ""
         try:
             before = await self._storage.latest(namespace, helm_release, since=listed_version)
-        except PortError as problem:
-            return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {problem}")
+        except PortError as error:
+            return HelmResult(HelmOutcome.FAILED, f"Helm's storage in {namespace}: {error}")
         continues_uninstall = argv[0] == "uninstall" and before is not None and before.status is HelmStatus.UNINSTALLING
         if before is not None and before.status.pending and not continues_uninstall:
             # `helm rollback` and `helm uninstall` do not check for other running processes.

@@ -21,9 +21,9 @@ from lockflight.operations.packs import evidence_pack, tar_archive
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
 from lockflight.ports.audit import Archive
 
-_LARGEST = 512 * 1024 * 1024
+_MAX_PACK_BYTES = 512 * 1024 * 1024
 """Maximum size of an unpacked evidence pack, which is untrusted."""
-_LARGEST_CHECKPOINT = 16 * MIB
+_MAX_CHECKPOINT_BYTES = 16 * MIB
 
 
 key_option = click.option(
@@ -41,10 +41,10 @@ def heads_of(files: Iterable[Path], key: Path | None) -> dict[str, tuple[Head, .
     by_stack: dict[str, set[Head]] = {}
     for file in files:
         try:
-            checkpoint = parse_checkpoint(_content(file, _LARGEST_CHECKPOINT))
-        except InvalidCheckpoint as problem:
-            msg = f"{file}: {problem}"
-            raise CliError(msg) from problem
+            checkpoint = parse_checkpoint(_content(file, _MAX_CHECKPOINT_BYTES))
+        except InvalidCheckpoint as error:
+            msg = f"{file}: {error}"
+            raise CliError(msg) from error
         if key is None:
             output.note(f"{file}: the signature was not verified: give the public key with --key")
         elif not signed(checkpoint.signed, checkpoint.signature, key):
@@ -74,14 +74,14 @@ def read(source: Path) -> dict[str, bytes]:
     try:
         if source.is_dir():
             paths = sorted(path for path in source.rglob("*") if path.is_file())
-            if sum(path.stat().st_size for path in paths) > _LARGEST:
-                raise bounded.TooLargeError(_LARGEST)
-            return {path.relative_to(source).as_posix(): bounded.read(path, _LARGEST) for path in paths}
-        bounded.check(source, _LARGEST)
+            if sum(path.stat().st_size for path in paths) > _MAX_PACK_BYTES:
+                raise bounded.TooLargeError(_MAX_PACK_BYTES)
+            return {path.relative_to(source).as_posix(): bounded.read(path, _MAX_PACK_BYTES) for path in paths}
+        bounded.check(source, _MAX_PACK_BYTES)
         return _untar(source)
-    except (OSError, tarfile.TarError, EOFError, zlib.error) as problem:
-        msg = f"{source} cannot be read: {problem}"
-        raise CliError(msg) from problem
+    except (OSError, tarfile.TarError, EOFError, zlib.error) as error:
+        msg = f"{source} cannot be read: {error}"
+        raise CliError(msg) from error
 
 
 def sign(files: Mapping[str, bytes], key: Path) -> bytes:
@@ -91,11 +91,11 @@ def sign(files: Mapping[str, bytes], key: Path) -> bytes:
 
     try:
         loaded = load_pem_private_key(_content(key, bounded.MAX_KEY_BYTES), password=None)
-    except (ValueError, TypeError) as problem:
+    except (ValueError, TypeError) as error:
         msg = (
             f"{key} is not an unencrypted private key in PEM format: create one with openssl genpkey -algorithm ed25519"
         )
-        raise CliError(msg) from problem
+        raise CliError(msg) from error
     if not isinstance(loaded, Ed25519PrivateKey):
         msg = f"{key} is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519"
         raise CliError(msg)
@@ -115,9 +115,9 @@ def signed(content: bytes, signature: bytes, key: Path) -> bool:
 
     try:
         loaded = load_pem_public_key(_content(key, bounded.MAX_KEY_BYTES))
-    except ValueError as problem:
+    except ValueError as error:
         msg = f"{key} is not a public key in PEM format: write it with openssl pkey -in PRIVATE_KEY -pubout"
-        raise CliError(msg) from problem
+        raise CliError(msg) from error
     if not isinstance(loaded, Ed25519PublicKey):
         msg = f"{key} is not an Ed25519 key"
         raise CliError(msg)
@@ -142,8 +142,8 @@ def _untar(source: Path) -> dict[str, bytes]:
     with tarfile.open(source, mode="r:gz") as tar:
         for entry in tar:
             total += entry.size
-            if total > _LARGEST:
-                msg = f"{source} is larger than {_LARGEST // 1024 // 1024} MiB when unpacked"
+            if total > _MAX_PACK_BYTES:
+                msg = f"{source} is larger than {_MAX_PACK_BYTES // 1024 // 1024} MiB when unpacked"
                 raise CliError(msg)
             if entry.isdir():
                 continue
@@ -214,8 +214,8 @@ def verify_pack(app: App, *, pack: Path, key: Path | None) -> None:
     try:
         findings = audit.check(files)
         chains = audit.chains_of(files)
-    except InvalidPack as problem:
-        raise CliError(str(problem)) from problem
+    except InvalidPack as error:
+        raise CliError(str(error)) from error
     signed = signed_by(files, key) if key is not None else None
     rows = [_chain_data(chain) for chain in chains]
     if app.as_data:

@@ -302,11 +302,11 @@ def parse_checkpoint(content: bytes) -> Checkpoint:
         heads = {str(row["stack"]): Head(int(row["sequence"]), str(row["hash"])) for row in inner["chains"]}
         signature = base64.b64decode(data["signature"], validate=True)
         return Checkpoint(str(inner["at"]), heads, signed_bytes(inner), signature)
-    except (ValueError, LookupError, TypeError, OverflowError, RecursionError) as problem:
-        if isinstance(problem, InvalidCheckpoint):
+    except (ValueError, LookupError, TypeError, OverflowError, RecursionError) as error:
+        if isinstance(error, InvalidCheckpoint):
             raise
-        msg = f"this is not a valid checkpoint: {type(problem).__name__} {problem}"
-        raise InvalidCheckpoint(msg) from problem
+        msg = f"this is not a valid checkpoint: {type(error).__name__} {error}"
+        raise InvalidCheckpoint(msg) from error
 
 
 RULE_KINDS: Final = frozenset(
@@ -323,7 +323,7 @@ RULE_KINDS: Final = frozenset(
 )
 """Kinds whose versions are sealed: those with rules, delegations, clusters, notifiers, and change systems."""
 
-_LARGEST: Final = 2**53 - 1
+_MAX_SAFE_INTEGER: Final = 2**53 - 1
 
 
 def rule_spec(rule: Living) -> dict[str, Any]:
@@ -480,6 +480,6 @@ def _plain(value: Any) -> Any:
         return {str(key): _plain(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
         return [_plain(item) for item in value]
-    if isinstance(value, int) and not isinstance(value, bool) and abs(value) > _LARGEST:
+    if isinstance(value, int) and not isinstance(value, bool) and abs(value) > _MAX_SAFE_INTEGER:
         return str(value)
     return value

@@ -69,8 +69,8 @@ class RecordComparer:
         """Compare one stack. The result is sealed if it is ``due``, or other namespaces are unread than before."""
         try:
             await self._compare(stack, due=due)
-        except (PortError, ValueError) as problem:
-            log.warning("could not compare the audit trail with Helm's storage", stack=stack, problem=str(problem))
+        except (PortError, ValueError) as error:
+            log.warning("could not compare the audit trail with Helm's storage", stack=stack, problem=str(error))
 
     async def _compare(self, stack: str, *, due: bool) -> None:
         head = (await self.trail.spans())[stack].head
@@ -112,8 +112,8 @@ class RecordComparer:
         for name in names:
             try:
                 revisions = await self.deps.helm.revisions(name, None)
-            except PortError as problem:
-                unread[name] = _advice(name, problem)
+            except PortError as error:
+                unread[name] = _advice(name, error)
                 continue
             deployed += [Deployed(name, each, each.created_at or self.deps.clock.now()) for each in revisions]
         return ActualState(deployed, frozenset(names) - unread.keys(), unread=unread)
@@ -142,7 +142,7 @@ async def keep_comparing_records(comparer: RecordComparer) -> None:
     while True:
         try:
             await step()
-        except PortError as problem:
-            log.warning("could not read the audit trail; trying again", problem=str(problem))
+        except PortError as error:
+            log.warning("could not read the audit trail; trying again", problem=str(error))
         step = comparer.round
         await comparer.deps.clock.sleep(ROUND)
