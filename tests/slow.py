@@ -25,8 +25,7 @@ SLOW = (
     "tests/unit/provision/*",
     # Drawing documents and pages.
     "tests/unit/cli/test_pdf.py",
-    "tests/unit/web/test_browser.py",
-    "tests/unit/web/test_browser_forms.py",
+    "tests/unit/web/test_browser*.py",
     "tests/unit/web/test_downloads.py",
     "tests/unit/web/test_forms.py",
     "tests/unit/web/test_pipelines_in_browser.py",
