@@ -136,6 +136,11 @@ spec:
                 required:
                 - name
                 type: object
+              reason:
+                description: Why its creator asks for it, such as for a rollback. Sealed in the audit trail.
+                maxLength: 1024
+                pattern: \S
+                type: string
               releaseRef:
                 description: Release to deploy.
                 properties:
@@ -167,6 +172,9 @@ spec:
             - fieldPath: .action
               message: 'action of a promotion cannot be changed: create another promotion'
               rule: has(self.action) == has(oldSelf.action) && (!has(self.action) || self.action == oldSelf.action)
+            - fieldPath: .reason
+              message: 'reason of a promotion cannot be changed: create another promotion'
+              rule: has(self.reason) == has(oldSelf.reason) && (!has(self.reason) || self.reason == oldSelf.reason)
             - fieldPath: .abort
               message: 'an aborted promotion cannot be resumed: create another one'
               rule: '!(has(oldSelf.abort) && oldSelf.abort) || (has(self.abort) && self.abort)'

@@ -30,6 +30,7 @@ from lockflight.api.common import (
     ObjectName,
     Ref,
     Schema,
+    Text,
     Time,
     fixed,
     keyed,
@@ -106,7 +107,7 @@ class PromotionSpec(Schema):
     model_config = rules(
         *(
             fixed(f, f"{f} of a promotion cannot be changed: create another promotion")
-            for f in ("releaseRef", "environmentRef", "changeRequestRef", "action")
+            for f in ("releaseRef", "environmentRef", "changeRequestRef", "action", "reason")
         ),
         Cel(
             "!(has(oldSelf.abort) && oldSelf.abort) || (has(self.abort) && self.abort)",
@@ -127,6 +128,9 @@ class PromotionSpec(Schema):
     )
     abort: bool = Field(
         False, description="true: ends the promotion and cancels a running Helm action. Cannot be undone."
+    )
+    reason: Text | None = Field(
+        None, description="Why its creator asks for it, such as for a rollback. Sealed in the audit trail."
     )
 
 

@@ -377,6 +377,7 @@ def _promotion_facts(promotion: Promotion) -> dict[str, Any]:
         "environment": spec.environment_ref.name,
         "action": spec.action.value,
         "creator": promotion.metadata.creator,
+        "statedReason": spec.reason,
         "namespace": status.plan.namespace if status.plan else None,
         "planDigest": status.plan.digest if status.plan else None,
         "releaseDigest": status.release_digest,

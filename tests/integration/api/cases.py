@@ -455,6 +455,7 @@ CASES = [
             "releaseRef": {"name": "payments-2.5.0"},
             "environmentRef": {"name": "uat"},
             "changeRequestRef": DROP,
+            "reason": "Another reason",
             "action": "Rollback",
         }.items()
     ),
