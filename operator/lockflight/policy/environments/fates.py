@@ -1,0 +1,513 @@
+"""What became of each deployment: it runs, or it was replaced, rolled back, or removed. And the words for that.
+
+A promotion's phase stays Succeeded whatever happens later. So pages, commands, and reports ask here.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime, tzinfo
+from enum import StrEnum
+from typing import Final
+
+from lockflight.api.address import cluster_of
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ChangeType
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
+from lockflight.api.release import Release
+from lockflight.policy.environments.running import has_left_changes
+from lockflight.policy.environments.targets import promoted_application
+from lockflight.policy.terms.versions import version_order
+
+_EVERYWHERE: Final = ""
+"""The cluster of a promotion to an environment that has only one."""
+_NEVER: Final = datetime.max.replace(tzinfo=UTC)
+
+
+class State(StrEnum):
+    """What became of a deployment. If its clusters differ, the first of these counts."""
+
+    ROLLED_BACK = "RolledBack"
+    """By a promotion with the action Rollback, which returned to a release before it."""
+    REMOVED = "Removed"
+    BACKED_OUT = "BackedOut"
+    """By a deployment that failed or was aborted, and returned to what was last verified."""
+    RUNS = "Runs"
+    REPLACED = "Replaced"
+    UNKNOWN = "Unknown"
+    """After a restore, or in a cluster that the environment no longer has."""
+
+
+@dataclass(frozen=True, slots=True)
+class Fate:
+    """What became of one deployment of a release to an environment."""
+
+    environment: str
+    release: str
+    version: str
+    state: State
+    at: datetime
+    """Since when it is in that state."""
+    promotion: Promotion | None = field(default=None, repr=False)
+    """The deployment or rollback that brought it. None if that was deleted, or if a back-out returned to it."""
+    ended_by: Promotion | None = field(default=None, repr=False)
+    """The promotion that rolled it back, removed it, or replaced it."""
+    successor: str | None = None
+    """The version that came after it."""
+    by: str | None = None
+    """Who asked for the rollback or the removal."""
+    is_automatic: bool = False
+    """Whether the operator rolled it back, because it failed its watch period."""
+    is_emergency: bool = False
+    """Whether the rollback or the removal had an emergency change of its own."""
+    reason: str | None = None
+    """Why it was rolled back or removed. This may be somebody's text."""
+    clusters: tuple[str, ...] = ()
+    """Where it is in that state, if that is not so in all clusters."""
+    still_runs_in: tuple[str, ...] = ()
+    """The clusters in which it runs, although it was taken back in others."""
+    is_partial: bool = False
+    """Whether a failure has left only some of its components."""
+
+    @property
+    def runs(self) -> bool:
+        """Whether it runs, at least in part."""
+        return self.state is State.RUNS or bool(self.still_runs_in)
+
+    @property
+    def is_rolled_back(self) -> bool:
+        """Whether it was rolled back, by anybody, or backed out."""
+        return self.state in (State.ROLLED_BACK, State.BACKED_OUT)
+
+    @property
+    def is_taken_back(self) -> bool:
+        """Whether it was rolled back, backed out, or removed."""
+        return self.is_rolled_back or self.state is State.REMOVED
+
+    def describe(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
+        """Such as "Rolled back by jo at 22:38". Without ``now``, for what is read later: with day and time zone."""
+        if self.state is State.UNKNOWN:
+            return "Not known to run"
+        where, when = ", ".join(self.clusters), _when(self.at, zone, now)
+        if self.state is State.RUNS:
+            return "Runs" + " in part" * self.is_partial + (f" only in {where}" if where else "")
+        text = f"{self._event()} {when}" + " in an emergency" * self.is_emergency
+        if where:
+            text += f" (in {where})"
+        return f"{text}; still runs in {', '.join(self.still_runs_in)}" if self.still_runs_in else text
+
+    def explain(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
+        """The same with the reason, if there is one."""
+        return f"{self.describe(zone, now)}: {self.reason}" if self.reason else self.describe(zone, now)
+
+    def _event(self) -> str:
+        if self.state is State.REPLACED:
+            return "Deployed again" if self.successor == self.version else f"Replaced by {self.successor}"
+        if self.state is State.BACKED_OUT:
+            was_aborted = self.ended_by is not None and self.ended_by.status.phase is Phase.ABORTED
+            return "Rolled back after an abort" if was_aborted else "Rolled back after a failure"
+        verb = "Removed" if self.state is State.REMOVED else "Rolled back"
+        if self.is_automatic:
+            return f"{verb} automatically"
+        return f"{verb} by {self.by}" if self.by else verb
+
+    def dump(self) -> dict[str, object]:
+        """The fate as data for programs."""
+        data = {
+            "environment": self.environment,
+            "release": self.release,
+            "version": self.version,
+            "state": self.state.value,
+            "at": f"{self.at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
+            "promotion": self.promotion and self.promotion.metadata.name,
+            "endedBy": self.ended_by and self.ended_by.metadata.name,
+            "successor": self.successor,
+            "by": self.by,
+            "automatic": self.is_automatic,
+            "emergency": self.is_emergency,
+            "reason": self.reason,
+            "clusters": list(self.clusters),
+            "stillRunsIn": list(self.still_runs_in),
+            "partial": self.is_partial,
+        }
+        return {key: value for key, value in data.items() if value}
+
+
+def _when(instant: datetime, zone: tzinfo | None, now: datetime | None) -> str:
+    local = instant.astimezone(zone)
+    if now is None:
+        return f"on {local:%Y-%m-%d at %H:%M %Z}"
+    today = now.astimezone(zone)
+    if local.date() == today.date():
+        return f"at {local:%H:%M}"
+    year = f", {local.year}," if local.year != today.year else ""
+    return f"on {local:%b} {local.day}{year} at {local:%H:%M}"
+
+
+class Fates:
+    """The fates of all deployments among some objects, which may be of several stacks. Other kinds are ignored.
+
+    Promotions are enough. Releases add the versions, environments what deleted promotions have left, and changes the
+    reasons for rollbacks that had a change of their own.
+    """
+
+    def __init__(self, objects: Iterable[object] = ()) -> None:
+        self._releases: dict[tuple[str, str], Release] = {}
+        self._environments: dict[tuple[str, str], Environment] = {}
+        self._changes: dict[tuple[str, str], ChangeRequest] = {}
+        promotions: dict[tuple[str, str], Promotion] = {}
+        for each in objects:
+            if isinstance(each, Promotion):
+                promotions[each.metadata.namespace, each.metadata.name] = each
+            elif isinstance(each, Release):
+                self._releases[each.metadata.namespace, each.metadata.name] = each
+            elif isinstance(each, Environment):
+                self._environments[each.metadata.namespace, each.metadata.name] = each
+            elif isinstance(each, ChangeRequest):
+                self._changes[each.metadata.namespace, each.metadata.name] = each
+        self._promotions = defaultdict[tuple[str, str, str], list[Promotion]](list)
+        self._applications = {key: release.spec.application for key, release in self._releases.items()}
+        for promotion in promotions.values():
+            if promotion.status.execution is not None:
+                stack, _, application = target = self._target(promotion)
+                self._promotions[target].append(promotion)
+                self._applications.setdefault((stack, promotion.spec.release_ref.name), application)
+        self._known: dict[tuple[str, str, str], tuple[Fate, ...]] = {}
+
+    def of_application(self, stack: str, application: str, environment: str) -> tuple[Fate, ...]:
+        """The fate of each deployment of the application to the environment, the earliest first."""
+        target = stack, environment, application
+        if target not in self._known:
+            self._known[target] = self._replay(stack, environment, application)
+        return self._known[target]
+
+    def history(self, stack: str, release: str, environment: str) -> tuple[Fate, ...]:
+        """The fate of each deployment of the release to the environment, the earliest first."""
+        fates = self.of_application(stack, self._applications.get((stack, release), ""), environment)
+        return tuple(fate for fate in fates if fate.release == release)
+
+    def of_release(self, stack: str, release: str, environment: str) -> Fate | None:
+        """How the release stands in the environment now; None if no deployment there is known."""
+        latest_first = reversed(self.history(stack, release, environment))
+        return max(latest_first, key=lambda fate: (fate.runs, fate.at), default=None)
+
+    def setbacks(self, stack: str, release: str, environment: str) -> tuple[Fate, ...]:
+        """Each time that the release was rolled back or removed there, even if it runs again. The earliest first."""
+        taken_back = (fate for fate in self.history(stack, release, environment) if fate.is_taken_back)
+        once = {fate.ended_by.metadata.name: fate for fate in taken_back if fate.ended_by is not None}
+        return tuple(sorted(once.values(), key=lambda fate: fate.at))
+
+    def of_promotion(self, promotion: Promotion) -> Fate | None:
+        """What became of what a promotion brought; None if it has brought nothing."""
+        return next((fate for fate in self._beside(promotion) if _is_same(fate.promotion, promotion)), None)
+
+    def undone_by(self, promotion: Promotion) -> tuple[Fate, ...]:
+        """What a rollback or a removal has taken back, each release once. The last one ran until then."""
+        undone = (fate for fate in self._beside(promotion) if fate.is_taken_back and _is_same(fate.ended_by, promotion))
+        return tuple({fate.release: fate for fate in undone}.values())
+
+    def of_change(self, change: ChangeRequest) -> tuple[Fate, ...]:
+        """The fates of what was brought under a change, without rollbacks to what ran before it. The earliest first."""
+        uids = {use.promotion_uid for use in change.status.used_by}
+        used = [each for promotions in self._promotions.values() for each in promotions if each.metadata.uid in uids]
+        own = (each for each in used if not self._reverts_own_change(each))
+        return tuple(filter(None, map(self.of_promotion, sorted(own, key=_order))))
+
+    def _beside(self, promotion: Promotion) -> tuple[Fate, ...]:
+        stack, environment, application = self._target(promotion)
+        return self.of_application(stack, application, environment)
+
+    def _target(self, promotion: Promotion) -> tuple[str, str, str]:
+        stack = promotion.metadata.namespace
+        release = self._releases.get((stack, promotion.spec.release_ref.name))
+        application = release.spec.application if release else promoted_application(promotion)
+        return stack, promotion.spec.environment_ref.name, application
+
+    def _replay(self, stack: str, name: str, application: str) -> tuple[Fate, ...]:
+        promotions, environment = (
+            self._promotions.get((stack, name, application), []),
+            self._environments.get((stack, name)),
+        )
+        replay = _Replay(stack, self._releases)
+        for step in sorted((step for each in promotions for step in _steps(each)), key=lambda step: step.order):
+            replay.apply(step)
+        if environment is not None:
+            replay.compare_with(environment, application)
+        return tuple(self._fate(stay, stack, name, environment) for stay in replay.stays)
+
+    def _fate(self, stay: "_Stay", stack: str, name: str, environment: Environment | None) -> Fate:
+        order = list(State)
+        end = min(stay.places.values(), key=lambda each: (order.index(each.state), -each.at.timestamp()))
+        listed = environment.clusters if environment is not None and end.state is State.RUNS else ()
+        waves = stay.promotion.status.waves if stay.promotion is not None else ()
+        there = stay.clusters_in(end.state)
+        is_everywhere = _EVERYWHERE in there or set(there) >= {*(listed or (wave.cluster for wave in waves))}
+        is_gone = end.state is not State.RUNS and not stay.clusters_in(State.RUNS)
+        cause = end.promotion if end.state in (State.ROLLED_BACK, State.REMOVED) else None
+        is_automatic = cause is not None and self._is_automatic(cause)
+        return Fate(
+            name,
+            stay.release,
+            _version(self._releases.get((stack, stay.release)), stay.release),
+            end.state,
+            end.at,
+            promotion=stay.promotion,
+            ended_by=end.promotion,
+            successor=end.successor and _version(self._releases.get((stack, end.successor)), end.successor),
+            by=cause.metadata.creator if cause is not None and not is_automatic else None,
+            is_automatic=is_automatic,
+            is_emergency=cause is not None and self._is_emergency(cause),
+            reason="It failed its watch period" if is_automatic else self._reason(end),
+            clusters=() if is_everywhere or is_gone else there,
+            still_runs_in=() if end.state is State.RUNS else stay.clusters_in(State.RUNS),
+            is_partial=stay.is_partial and end.state is State.RUNS,
+        )
+
+    def _is_automatic(self, rollback: Promotion) -> bool:
+        watches = (each.status.watch for each in self._promotions[self._target(rollback)])
+        return any(watch is not None and watch.rollback == rollback.metadata.name for watch in watches)
+
+    def _reverts_own_change(self, promotion: Promotion) -> bool:
+        """Whether it is a rollback under the change of the deployment that it undoes."""
+        status = promotion.status
+        if promotion.spec.action is not Action.ROLLBACK or status.change is None:
+            return False
+        if status.authorization is not None:
+            return bool(status.authorization.back_out)
+        peers = self._promotions[self._target(promotion)]
+        return any(each.spec.action is Action.DEPLOY and each.status.change == status.change for each in peers)
+
+    def _own_change(self, promotion: Promotion) -> ChangeRequest | None:
+        namespace, _, name = (promotion.status.change or "").rpartition("/")
+        change = self._changes.get((namespace or promotion.metadata.namespace, name))
+        return None if self._reverts_own_change(promotion) else change
+
+    def _is_emergency(self, promotion: Promotion) -> bool:
+        authorization = promotion.status.authorization
+        if authorization is not None:
+            return authorization.change_type is ChangeType.EMERGENCY and not authorization.back_out
+        change = self._own_change(promotion)
+        return change is not None and change.spec.type is ChangeType.EMERGENCY
+
+    def _reason(self, end: "_Place") -> str | None:
+        if end.promotion is None or end.state is State.REPLACED:
+            return None
+        if end.state is State.BACKED_OUT:
+            return end.promotion.status.execution.failure if end.promotion.status.execution else None
+        change = self._own_change(end.promotion)
+        return end.promotion.spec.reason or (change.spec.reason if change is not None else None)
+
+
+def _version(release: Release | None, name: str) -> str:
+    return release.spec.version if release is not None else name
+
+
+def _is_same(one: Promotion | None, other: Promotion) -> bool:
+    return one is not None and one.metadata.name == other.metadata.name
+
+
+def _order(promotion: Promotion, wave: WaveStatus | None = None) -> tuple[datetime, datetime, int]:
+    """When a promotion began, or began in one cluster. Within one second, its end and Helm's revisions decide."""
+    status = promotion.status
+    started_at = (wave.started_at if wave else None) or (status.execution.started_at if status.execution else _NEVER)
+    components = (wave.components if wave else ()) or status.components
+    return started_at, status.finished_at or _NEVER, max((each.revision for each in components), default=0)
+
+
+@dataclass(frozen=True, slots=True)
+class _Step:
+    """What a promotion did in one cluster."""
+
+    promotion: Promotion
+    cluster: str
+    order: tuple[datetime, datetime, int]
+    done_at: datetime | None = None
+    """When it had deployed or removed everything there, unless it took that back."""
+    is_backed_out: bool = False
+
+
+def _steps(promotion: Promotion) -> Iterator[_Step]:
+    status = promotion.status
+    remediation = status.execution.remediation if status.execution else None
+    if promotion.spec.action is Action.REMOVE:
+        done_at = status.finished_at if status.phase is Phase.SUCCEEDED else None
+    else:
+        done_at = status.deployed_at
+    if not status.waves and remediation != "None":
+        is_backed_out = status.finished_at is not None and not has_left_changes(promotion)
+        yield _Step(promotion, _EVERYWHERE, _order(promotion), None if is_backed_out else done_at, is_backed_out)
+    for wave in status.waves:
+        order = _order(promotion, wave)
+        if wave.state in ("Deployed", "Unchanged"):
+            yield _Step(promotion, wave.cluster, order, wave.deployed_at or order[0])
+        elif wave.state in ("Deploying", "Failed"):
+            yield _Step(promotion, wave.cluster, order, done_at)
+        elif wave.state == "RolledBack" and remediation != "None":
+            yield _Step(promotion, wave.cluster, order, is_backed_out=True)
+
+
+@dataclass(frozen=True, slots=True)
+class _Place:
+    """The state of a deployment in one cluster, since when, and which promotion has ended it."""
+
+    state: State
+    at: datetime
+    promotion: Promotion | None = None
+    successor: str | None = None
+
+
+@dataclass(slots=True)
+class _Stay:
+    """One deployment, by cluster."""
+
+    release: str
+    promotion: Promotion | None
+    places: dict[str, _Place] = field(default_factory=dict)
+    is_partial: bool = False
+
+    def clusters_in(self, state: State) -> tuple[str, ...]:
+        return tuple(cluster for cluster, place in self.places.items() if place.state is state)
+
+
+class _Replay:
+    """Follows the promotions of one application to one environment, in the order in which they changed it."""
+
+    def __init__(self, stack: str, releases: dict[tuple[str, str], Release]) -> None:
+        self._stack, self._releases = stack, releases
+        self.stays: list[_Stay] = []
+        self._by_promotion: dict[str, _Stay] = {}
+        self._running: list[tuple[_Stay, str]] = []
+
+    def apply(self, step: _Step) -> None:
+        promotion, release = step.promotion, step.promotion.spec.release_ref.name
+        if promotion.spec.action is Action.REMOVE:
+            if step.done_at is not None:
+                self._end(self._in(step.cluster), _Place(State.REMOVED, step.done_at, promotion))
+        elif step.done_at is not None and not _has_left_others(promotion, step):
+            if promotion.spec.action is Action.ROLLBACK:
+                self._roll_back(step, _Place(State.ROLLED_BACK, step.done_at, promotion, release))
+            self._end(self._in(step.cluster), _Place(State.REPLACED, step.done_at, promotion, release))
+            self._arrive(self._stay_of(promotion), step.cluster, step.done_at)
+        elif promotion.status.finished_at is not None:
+            self._after_failure(step, promotion.status.finished_at)
+
+    def _roll_back(self, step: _Step, end: _Place) -> None:
+        """A rollback undoes what runs, and the higher versions that came since the release to which it returns."""
+        release = step.promotion.spec.release_ref.name
+        self._end([(stay, cluster) for stay, cluster in self._in(step.cluster) if stay.release != release], end)
+        for stay in reversed(self.stays):
+            clusters = [cluster for cluster in stay.clusters_in(State.REPLACED) if _overlap(cluster, step.cluster)]
+            if stay.release == release and clusters:
+                return
+            if self._is_higher(stay.release, release):
+                stay.places |= dict.fromkeys(clusters, end)
+
+    def _is_higher(self, name: str, other_name: str) -> bool:
+        one, other = self._releases.get((self._stack, name)), self._releases.get((self._stack, other_name))
+        return (
+            one is not None
+            and other is not None
+            and version_order(one.spec.version) > version_order(other.spec.version)
+        )
+
+    def _after_failure(self, step: _Step, at: datetime) -> None:
+        """What runs is what the promotion found when it had failed, and had backed out if it could."""
+        promotion, release = step.promotion, step.promotion.spec.release_ref.name
+        left = dict.fromkeys(each.release for each in promotion.status.left or () if each.release)
+        backed_out = _Place(State.BACKED_OUT, at, promotion)
+        if step.is_backed_out:
+            self._stay_of(promotion).places[step.cluster] = backed_out
+        if not left:
+            return
+        has_returned = promotion.spec.action is Action.ROLLBACK
+        replaced = _Place(State.ROLLED_BACK if has_returned else State.REPLACED, at, promotion, next(iter(left)))
+        gone = [(stay, cluster) for stay, cluster in self._in(step.cluster) if stay.release not in left]
+        self._end(gone, backed_out if step.is_backed_out else replaced)
+        for name in left:
+            stay = next((stay for stay, _ in self._in(step.cluster) if stay.release == name), None)
+            if stay is None:
+                is_own = name == release and not step.is_backed_out
+                stay = self._stay_of(promotion) if is_own else self._new_stay(name, None)
+                self._arrive(stay, step.cluster, at)
+            stay.is_partial = len(left) > 1 or (stay.promotion is promotion and step.done_at is None)
+
+    def compare_with(self, environment: Environment, application: str) -> None:
+        """The environment knows what deleted promotions have left. It may be a moment behind the others."""
+        targets = [each for each in environment.status.targets if each.application == application]
+        is_unknown = any(each.application == application for each in environment.status.unknown_targets or ())
+        for stay, cluster in list(self._running):
+            shown = [each for each in targets if _overlap(cluster, cluster_of(each.namespace))]
+            since = stay.places[cluster].at
+            if any(stay.release in _releases_of(each) for each in shown):
+                continue
+            if later := next((each for each in shown if each.deployed_at > since), None):
+                self._end([(stay, cluster)], _Place(State.REPLACED, later.deployed_at, successor=later.release))
+            elif is_unknown or _is_lost(stay.promotion, environment, cluster):
+                self._end([(stay, cluster)], _Place(State.UNKNOWN, since))
+        for target in targets:
+            cluster = cluster_of(target.namespace) if environment.clusters else _EVERYWHERE
+            was_ended = any(
+                place.state is State.REMOVED and place.at >= target.deployed_at
+                for stay in self.stays
+                for place in stay.places.values()
+            )
+            if not self._in(cluster) and not was_ended:
+                for release in _releases_of(target):
+                    stay = self._new_stay(release, None)
+                    stay.is_partial = target.components is not None
+                    self._arrive(stay, cluster, target.deployed_at)
+
+    def _in(self, cluster: str) -> list[tuple[_Stay, str]]:
+        return [(stay, own) for stay, own in self._running if _overlap(own, cluster)]
+
+    def _end(self, running: Sequence[tuple[_Stay, str]], end: _Place) -> None:
+        for stay, cluster in running:
+            stay.places[cluster] = end
+        self._running = [(stay, cluster) for stay, cluster in self._running if stay.places[cluster].state is State.RUNS]
+
+    def _arrive(self, stay: _Stay, cluster: str, at: datetime) -> None:
+        """Where an earlier deployment of the same release still runs, this one stands for it from now on."""
+        for earlier, other in list(self._running):
+            if earlier is not stay and earlier.release == stay.release:
+                place = earlier.places[other]
+                self._end([(earlier, other)], _Place(State.REPLACED, at, stay.promotion, stay.release))
+                stay.places[other] = place
+                self._running.append((stay, other))
+        stay.places[cluster] = _Place(State.RUNS, at)
+        self._running.append((stay, cluster))
+
+    def _stay_of(self, promotion: Promotion) -> _Stay:
+        name = promotion.metadata.name
+        if name not in self._by_promotion:
+            self._by_promotion[name] = self._new_stay(promotion.spec.release_ref.name, promotion)
+        return self._by_promotion[name]
+
+    def _new_stay(self, release: str, promotion: Promotion | None) -> _Stay:
+        self.stays.append(_Stay(release, promotion))
+        return self.stays[-1]
+
+
+def _overlap(cluster: str, other: str) -> bool:
+    return cluster == other or _EVERYWHERE in (cluster, other)
+
+
+def _has_left_others(promotion: Promotion, step: _Step) -> bool:
+    """Whether components of other releases run where the promotion ended, because its back-out failed halfway."""
+    ended_there = all(wave.state == "Failed" for wave in promotion.status.waves if wave.cluster == step.cluster)
+    return ended_there and any(each.release != promotion.spec.release_ref.name for each in promotion.status.left or ())
+
+
+def _releases_of(target: TargetStatus) -> list[str]:
+    return list(dict.fromkeys(each.release for each in target.components or (target,) if each.release))
+
+
+def _is_lost(promotion: Promotion | None, environment: Environment, cluster: str) -> bool:
+    """Whether nobody follows what a promotion deployed: after a restore, or in a former environment or cluster."""
+    if cluster != _EVERYWHERE and not environment.deploys_to(cluster):
+        return True
+    if promotion is None:
+        return False
+    created_at = environment.metadata.creation_timestamp
+    is_older = created_at is not None and _order(promotion)[0] < created_at
+    return is_older or (promotion.restored is not None and promotion.restored.untracked_since is not None)

@@ -1,0 +1,112 @@
+"""What became of a release is told from what the operator has written, in one wording."""
+
+from datetime import UTC, timedelta
+from zoneinfo import ZoneInfo
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.policy.environments.fates import Fates, State
+from tests.workflow.test_metrics import EMERGENCIES, WATCH, MeasuredWorld
+from tests.workflow.test_waves import approved, failed_in_us
+from tests.workflow.world import PRODUCTION, FakeWorld
+
+
+def fate(world, version):
+    return Fates(world.cluster.everything()).of_release("payments", f"payments-{version}", "production")
+
+
+def words(world, version):
+    """What is said of a version, with TIME for when it happened."""
+    found = fate(world, version)
+    return found and found.describe(UTC, found.at).replace(f"{found.at:%H:%M}", "TIME")
+
+
+async def deployed(*versions):
+    await (world := FakeWorld()).environment("production", PRODUCTION | EMERGENCIES)
+    for version in versions:
+        await approved(world, version, strategy="Uninstall" if version == versions[0] else "HelmRollback")
+    return world
+
+
+async def act(world, action, version, change, *, role=None):
+    await world.promote(
+        f"payments-{version}",
+        "production",
+        name=f"under-{change}-{action.lower()}",
+        action=action,
+        changeRequestRef={"name": change},
+    )
+    await world.settle()
+    if role:
+        await world.approve(change, "erin", role=role)
+    await world.advance(seconds=10)
+
+
+async def test_a_release_that_is_rolled_back_and_deployed_again_runs_and_keeps_its_past():
+    world = await deployed("1.0.0", "1.1.0")
+    assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Replaced by 1.1.0 at TIME", "Runs")
+
+    await act(world, "Rollback", "1.0.0", "chg-1.1.0")
+    assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Runs", "Rolled back by jo at TIME")
+    rolled_back = fate(world, "1.1.0")
+    assert rolled_back.reason is None, "the reason of its change is why it was deployed"
+    assert Fates(world.cluster.everything()).undone_by(rolled_back.ended_by) == (rolled_back,)
+
+    await world.change("again", "payments-1.1.0", "HelmRollback")
+    await act(world, "Deploy", "1.1.0", "again", role="cab")
+    fates = Fates(world.cluster.everything())
+    assert words(world, "1.1.0") == "Runs"
+    assert fates.setbacks("payments", "payments-1.1.0", "production") == (rolled_back,)
+    changes = {each.metadata.name: each for each in world.cluster.everything() if isinstance(each, ChangeRequest)}
+    assert fates.of_change(changes["chg-1.1.0"]) == (rolled_back,)
+    assert [each.state for each in fates.of_change(changes["again"])] == [State.RUNS]
+
+
+async def test_an_emergency_rollback_undoes_every_release_that_it_goes_back_beyond():
+    world = await deployed("1.0.0", "1.1.0", "1.2.0")
+    await world.emergency("inc", "payments-1.0.0", "Manual", reason="Refunds are paid twice")
+    await act(world, "Rollback", "1.0.0", "inc", role="ecab")
+    assert {words(world, "1.1.0"), words(world, "1.2.0")} == {"Rolled back by jo at TIME in an emergency"}
+    assert fate(world, "1.2.0").explain().endswith(" UTC in an emergency: Refunds are paid twice")
+
+
+async def test_a_failed_deployment_is_backed_out_and_the_release_before_still_runs():
+    world = await deployed("1.0.0")
+    world.helm.fail("payments-app")
+    await approved(world, "1.1.0", strategy="HelmRollback")
+    assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Runs", "Rolled back after a failure at TIME")
+
+
+async def test_a_failed_watch_period_rolls_back_automatically():
+    await (world := MeasuredWorld()).upgrade("production", WATCH)
+    world.prometheus.report(0.2)
+    await world.minutes(3)
+    assert words(world, "1.1.0") == "Rolled back automatically at TIME"
+
+
+async def test_a_removal_names_who_asked_for_it():
+    world = await deployed("1.0.0")
+    await world.change("off", "payments-1.0.0", "Manual", action="Remove")
+    await act(world, "Remove", "1.0.0", "off", role="cab")
+    assert words(world, "1.0.0") == "Removed by jo at TIME"
+
+
+async def test_clusters_that_differ_are_named():
+    await failed_in_us(world := FakeWorld())
+    assert words(world, "1.0.0") == "Runs only in us"
+    assert words(world, "1.1.0") == "Rolled back after a failure at TIME (in us); still runs in eu"
+    await act(world, "Rollback", "1.0.0", "chg-1.1.0")
+    assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Runs", "Rolled back by jo at TIME")
+
+
+async def test_the_environment_knows_what_deleted_promotions_have_left():
+    world = await deployed("1.0.0", "1.1.0")
+    await world.delete("Promotion", "payments-1.1.0-production")
+    assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Replaced by 1.1.0 at TIME", "Runs")
+
+
+async def test_the_day_is_named_unless_it_is_today():
+    replaced, zone = fate(await deployed("1.0.0", "1.1.0"), "1.0.0"), ZoneInfo("Asia/Tokyo")
+    local = replaced.at.astimezone(zone)
+    assert replaced.describe(zone, replaced.at + timedelta(days=1)).endswith(f"on Dec {local.day} at {local:%H:%M}")
+    assert f"Dec {local.day}, 2026, at" in replaced.describe(zone, replaced.at + timedelta(days=60))
+    assert replaced.describe(zone).endswith(f"on {local:%Y-%m-%d} at {local:%H:%M} JST")
