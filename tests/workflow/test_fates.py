@@ -64,7 +64,7 @@ async def test_a_release_that_is_rolled_back_and_deployed_again_runs_and_keeps_i
 async def test_an_emergency_rollback_undoes_every_release_that_it_goes_back_beyond():
     world = await deployed("1.0.0", "1.1.0", "1.2.0")
     await world.emergency("inc", "payments-1.0.0", "Manual", reason="Refunds are paid twice")
-    await act(world, "Rollback", "1.0.0", "inc", role="ecab")
+    await act(world, "Rollback", "1.0.0", "inc", role="cab")
     assert {words(world, "1.1.0"), words(world, "1.2.0")} == {"Rolled back by jo at TIME in an emergency"}
     assert fate(world, "1.2.0").explain().endswith(" UTC in an emergency: Refunds are paid twice")
 
