@@ -13,10 +13,13 @@ from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.policy.analysis.watch import is_inconclusive
+from lockflight.policy.approvals.required import same_person
 from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON
 from lockflight.policy.changes.authorization import counted_approvals
+from lockflight.policy.changes.emergency import emergency_approvers
 from lockflight.policy.terms.persons import BUILT_IN
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
@@ -38,7 +41,7 @@ def people(change: ChangeRequest, promotions: Iterable[Promotion], records: Iter
     ]
     return _distinct_names(
         ["Lockflight" if change.spec.unauthorized else change.metadata.creator, *(s.by for s in status.submissions)],
-        _names(_approvals_of_starts(applied) if applied else _approvals_in_status(change)),
+        _names(_approvals_of_starts(applied) if applied else approvals_in_status(change)),
         [
             *(spec.facts.get("creator") for spec in applied),
             *(p.metadata.creator for p in promotions if p.metadata.uid in used_promotions),
@@ -61,6 +64,9 @@ def people_in(records: Sequence[AuditRecord]) -> tuple[str, ...]:
     ]
     starts = [spec for spec in specs if spec.action in (AuditAction.APPLIED, AuditAction.STARTED)]
     last_version = ended[-1] if ended else decided[-1] if decided else {}
+    # If the starts are in the archive, the end of the change still says which approvals they had.
+    if counted := {index for use in last_version.get("usedBy") or () for index in use.get("approvals") or ()}:
+        decided = [each for each in decided if each.get("index") in counted]
     return _distinct_names(
         [
             *(facts.get("creator") for facts in recorded_changes),
@@ -148,7 +154,7 @@ def _approvals_of_starts(starts: Sequence[AuditRecordSpec]) -> list[Mapping[str,
     return [approval for start in starts for approval in approvals_of_start(start, starts)]
 
 
-def _approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
+def approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
     """The approvals that counted when the change was used, or else those that count now."""
     status = change.status
     sealed = {*(index for use in status.used_by for index in use.approvals or ()), *(status.counted_approvals or ())}
@@ -158,7 +164,14 @@ def _approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
     roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
     entries = [{**entry.dump(), "index": index} for index, entry in enumerate(status.approvals)]
     current = {"generation": change.metadata.generation, "planDigest": status.plan_digest, "approvals": entries}
-    return [each for each in _standing_approvals(current) if each["index"] not in uncounted and each["role"] in roles]
+    standing = [
+        each for each in _standing_approvals(current) if each["index"] not in uncounted and each["role"] in roles
+    ]
+    # Where one board approves and ratifies, only the time tells them apart.
+    started_it = emergency_approvers(change) if change.spec.type is ChangeType.EMERGENCY else None
+    if not started_it:
+        return standing
+    return [each for each in standing if same_person(each.get("onBehalfOf") or each["by"]) in started_it]
 
 
 def decider(entry: Mapping[str, Any]) -> str:

@@ -1,0 +1,69 @@
+"""A ratification is never called an approval, in objects and in records, and an approval never a ratification."""
+
+import pytest
+
+from lockflight.api.auditrecord import AuditAction
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.insight.population import people, people_in
+from lockflight.insight.ratifications import Ratifications, decision_words, ratifiers
+from tests.workflow.world import PRODUCTION, FakeWorld
+
+START = ("", "", "")
+ERIN = ("erin", "Approved", "ecab")
+ALICE, BOB = ("alice", "Approved", "cab"), ("bob", "Approved", "cab")
+
+
+async def emergency(*steps: tuple[str, str, str], role: str = "ecab") -> FakeWorld:
+    """An emergency that ``role`` approves, and two of role cab ratify."""
+    world, rule = FakeWorld(), {"approvals": [{"role": role}], "ratify": {"approvals": [{"role": "cab", "count": 2}]}}
+    control = {"normal": {"approvals": [{"role": "cab"}]}, "emergency": rule}
+    await world.environment("production", PRODUCTION | {"changeControl": control})
+    await world.emergency("inc-1", await world.release("1.0.0"))
+    await world.settle()
+    for person, decision, role_of_person in steps:
+        if person:
+            await world.approve("inc-1", person, decision, role_of_person)
+        else:
+            await world.promote("payments-1.0.0", "production", changeRequestRef={"name": "inc-1"})
+        await world.settle()
+        await world.advance(minutes=1)
+    return world
+
+
+@pytest.mark.parametrize(
+    ("role", "steps", "words", "standing"),
+    [
+        ("ecab", [ERIN, START, ALICE, BOB], ["Approved", "Ratified", "Ratified"], ["alice", "bob"]),
+        ("ecab", [ALICE, ERIN, START], ["Ratified", "Approved"], ["alice"]),
+        ("ecab", [ERIN, START, ("eve", "Approved", "ecab")], ["Approved", "Approved"], []),
+        ("ecab", [ERIN, START, ("erin", "Approved", "cab")], ["Approved", "Ratification not counted"], []),
+        (
+            "ecab",
+            [ERIN, START, ALICE, ("alice", "Withdrawn", "cab"), ("bob", "Rejected", "cab")],
+            ["Approved", "Ratified", "Ratification withdrawn", "Refused to ratify"],
+            [],
+        ),
+        (
+            "cab",
+            [("erin", "Approved", "cab"), BOB, ("bob", "Withdrawn", "cab"), START, ALICE],
+            ["Approved", "Approved", "Withdrawn", "Ratified"],
+            ["alice"],
+        ),
+    ],
+)
+async def test_the_change_and_its_records_call_each_decision_the_same(role, steps, words, standing) -> None:
+    world = await emergency(*steps, role=role)
+    change, recorded = world.process.store.get(ChangeRequest, world.stack, "inc-1"), Ratifications(world.records())
+    decisions = world.records(AuditAction.APPROVED, AuditAction.WITHDRAWN, AuditAction.REFUSED)
+    assert list(decision_words(change)) == words
+    assert [recorded.word_for(each.spec) or each.spec.action.value for each in decisions] == words
+    assert ratifiers(change) == recorded.by(change.metadata.uid) == tuple(f"{name} (cab)" for name in standing)
+    assert people(change, [], [])[1] == people_in(world.records())[1] == f"erin ({role})"
+
+
+async def test_a_ratifier_is_no_approver_where_an_older_operator_did_not_note_who_counted() -> None:
+    world = await emergency(("erin", "Approved", "cab"), START, ALICE, role="cab")
+    change = world.process.store.get(ChangeRequest, world.stack, "inc-1")
+    uses = tuple(use.with_fields(approvals=None) for use in change.status.used_by)
+    older = change.with_fields(status=change.status.with_fields(used_by=uses))
+    assert (people(older, [], [])[1], ratifiers(older)) == ("erin (cab)", ("alice (cab)",))
