@@ -251,7 +251,14 @@ def delivery_figures(
     all_deployments: Iterable[Deployment], recovered: Iterable[Recovery], environment: str, since: datetime
 ) -> DeliveryFigures:
     """The figures of an environment for the deployments that began after ``since``."""
-    recent = [each for each in all_deployments if each.environment == environment and each.started_at >= since]
+    return combined_figures(
+        [each for each in all_deployments if each.environment == environment and each.started_at >= since],
+        [each for each in recovered if each.environment == environment and each.at >= since],
+    )
+
+
+def combined_figures(recent: Sequence[Deployment], recovered: Iterable[Recovery]) -> DeliveryFigures:
+    """The figures of exactly these deployments and recoveries, which may be of several environments and stacks."""
     leads = sorted(each.lead_time for each in recent if each.lead_time is not None)
     count = len(recent)
     return DeliveryFigures(
@@ -259,7 +266,7 @@ def delivery_figures(
         failure_ratio=sum(each.failed for each in recent) / count if count else None,
         lead_time=median_duration(leads),
         slow_lead_time=leads[ceil(len(leads) * _MOST) - 1] if leads else None,
-        recovery_time=median_duration([r.took for r in recovered if r.environment == environment and r.at >= since]),
+        recovery_time=median_duration([each.took for each in recovered]),
         rework_ratio=sum(each.hotfix or each.emergency for each in recent) / count if count else None,
     )
 
