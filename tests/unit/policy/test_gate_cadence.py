@@ -144,6 +144,16 @@ def test_the_assigned_train_counts_after_the_calendar_changed() -> None:
     assert judge(replace(s, calendar=later, release=shipped), PRODUCTION).outcome is Outcome.PASSED
 
 
+def test_a_release_is_not_late_for_its_own_train_after_the_cut_off_was_moved() -> None:
+    s = scene()
+    assert s.release is not None
+    row = assign_train(s.release, calendar(), BEFORE_CUT_OFF).row
+    shipped = s.release.with_fields(status=s.release.status.with_fields(trains=(row,)))
+    earlier = calendar(train={"cutOff": "-5bd 17:00"})
+    message = judge(replace(s, calendar=earlier, release=shipped), PRODUCTION).message
+    assert message.startswith("payments-2.4.0 is on train 2026.12, until")
+
+
 @pytest.mark.parametrize("to", ["integration", "system-test"])
 def test_trains_do_not_apply_below_uat(to: str) -> None:
     found = judge(scene(to=to), BEFORE_CUT_OFF)

@@ -52,7 +52,10 @@ def assign_train(release: Release, calendar: ReleaseCalendar, now: datetime) -> 
     if now >= assigned.production_until:
         next_train = next(t for t in calendar_trains.since(_day(calendar_trains, now)) if now < t.until)
         assigned = _row(calendar, next_train, (*assigned.missed, assigned.name)[-_MISSED:])
-    return TrainAssignment(assigned, _late_for(calendar_trains, created, now), ignored)
+    late_for = _late_for(calendar_trains, created, now)
+    # A release keeps its train when the cut-off is moved to before its creation.
+    is_earlier = late_for is not None and late_for.name != assigned.name and late_for.until < assigned.production_until
+    return TrainAssignment(assigned, late_for if is_earlier else None, ignored)
 
 
 def _follow_move(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarded) -> Boarded:
