@@ -42,7 +42,7 @@ def raised(stack: Stack, start: float) -> None:
 def test_a_pipeline_waits_until_an_exercise_is_authorized(stack: Stack) -> None:
     raised(stack, 0)
     stack.approve("dr", "alice")
-    needs = "needs 1 more of role cab"
+    needs = "needs 1 more approval from cab"
     eventually(lambda: needs in stack.condition("lfchg", "dr", "Authorized").get("message", ""), needs)
     assert stack.condition("lfchg", "dr", "Authorized")["reason"] == "NotAuthorized"
     stack.approve("dr", "bob")

@@ -253,7 +253,9 @@ def test_a_freeze_stops_everything_except_a_change_with_an_override(
     board.approve("chg-fix", "alice")
     past = board.promote(fix, "production")
     board.wait_for_phase(past, "OnHold")
-    eventually(lambda: "1/2 cab" in board.gate(past, "Freeze").get("message", ""), "who is missing to be told")
+    eventually(
+        lambda: "needs 1 more approval" in board.gate(past, "Freeze").get("message", ""), "who is missing to be told"
+    )
 
     board.approve("chg-fix", "bob")
 

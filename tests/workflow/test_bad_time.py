@@ -222,6 +222,6 @@ async def test_revoked_approvers_are_reported_separately_from_missing_ones(
     fake.cluster.leavers.add("alice")
     await fake.settle()
     waits = str((await fake.status("ChangeRequest", "chg-1"))["waitsFor"])
-    assert waits.startswith("0/1 cab, needs 1 more of role cab; not counted: alice (cab) ")
+    assert waits.startswith("needs 1 approval from cab; not counted: alice (cab) ")
     assert await fake.gate(promotion, "ChangeControl") == "ApprovalsMissing"
     assert fake.helm.calls == []

@@ -121,7 +121,7 @@ async def test_the_strictest_rules_of_all_stacks_apply(fake: FakeWorld) -> None:
     await approve(fake, "alice")
     reason, message = gate(fake, "payments")
     assert reason == "ApprovalsMissing"
-    assert "is not approved for all its stacks: 1/2 cab" in message
+    assert "is not approved for all its stacks: needs 1 more approval from cab" in message
     await approve(fake, "bob")
     assert (phase(fake, "payments"), phase(fake, "ledger")) == ("Succeeded", "Succeeded")
 

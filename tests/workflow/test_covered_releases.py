@@ -159,7 +159,7 @@ async def test_the_author_cannot_ratify_an_emergency(world: FakeWorld) -> None:
     await world.approve("chg", "sam")
     await world.approve("chg", "alice")
     await world.advance(minutes=1)
-    assert "ratification 1/2 cab" in (await change(world)).status.waits_for
+    assert "ratification needs 1 more approval from cab" in (await change(world)).status.waits_for
 
 
 @pytest.mark.parametrize("older_operator", [False, True])

@@ -301,7 +301,7 @@ async def test_a_change_that_waits_for_its_review_does_not_compete_with_a_new_on
     again = await fake.promote("payments-1.0.0", "production", name="again")
     await fake.settle()
     assert await fake.gate(again, "ChangeControl") == "ApprovalsMissing"
-    assert "change chg-2 has 0/1 cab" in (await fake.status("Promotion", again))["waitsFor"]
+    assert "change chg-2 needs 1 approval from cab" in (await fake.status("Promotion", again))["waitsFor"]
 
 
 async def test_a_resumed_promotion_keeps_its_change(fake: FakeWorld) -> None:

@@ -100,9 +100,7 @@ async def test_an_emergency_closes_when_all_debts_are_settled(world: FakeWorld) 
     await world.approve("chg-77", "erin")
     await world.settle()
     status = await world.status("ChangeRequest", "chg-77")
-    missing = (
-        "ratification 1/2 cab, needs 1 more of role cab; not counted: erin (cab) is an approver of the emergency itself"
-    )
+    missing = "its ratification needs 1 more approval from cab; not counted: erin (cab) is an approver of the emergency itself"
     assert missing in status["waitsFor"]
     assert '"role":"cab"' in status["howToApprove"]
     await world.approve("chg-77", "bob")

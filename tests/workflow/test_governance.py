@@ -116,7 +116,7 @@ async def test_an_edited_rule_closes_the_environment_and_names_the_editor(fake: 
     await fake.settle()
     status, _, message = _approved(fake, HERE)
     assert status == "False"
-    assert "edited by eve, has 0/2 board" in message
+    assert "edited by eve, needs 2 approvals from board" in message
     assert "no release may enter where it applies" in message
     again = await fake.promote("payments-1.0.0", "production", name="again")
     await fake.settle()
@@ -223,7 +223,7 @@ async def test_calendars_in_use_need_approval(fake: FakeWorld) -> None:
     await fake.settle()
     said = (await fake.status("Promotion", promotion))["gates"]
     rules = next(row for row in said if row["name"] == "Rules")
-    assert "ReleaseCalendar payments/weekly has 0/2 board" in rules["message"]
+    assert "ReleaseCalendar payments/weekly needs 2 approvals from board" in rules["message"]
     _decide(fake, place, "ann", "ben")
     await fake.settle()
     assert _approved(fake, place)[0] == "True"

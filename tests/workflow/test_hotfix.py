@@ -62,7 +62,7 @@ async def test_a_hotfix_skips_environments_and_trains(fake: FakeWorld) -> None:
     there = await fake.promote(fix, "uat")
     await fake.settle()
     assert await fake.gate(there, "Order") == "UpstreamNotPassed"
-    assert "needs 1 more of role cab" in await fake.succeeded_message(there)
+    assert "needs 1 approval from cab" in await fake.succeeded_message(there)
     # The approval of the change for production opens the way into UAT.
     await fake.approve("chg-1.0.1")
     await fake.settle()

@@ -62,7 +62,7 @@ async def test_a_change_for_two_environments_needs_the_approvals_of_both(fake: F
     assert (await fake.status("ChangeRequest", "chg-1"))["approvalsSummary"] == "1/2 cab"
     assert await fake.gate(promotion, "ChangeControl") == "ApprovalsMissing"
     assert (
-        "change chg-1 is not approved for all its environments: 1/2 cab, needs 1 more of role cab"
+        "change chg-1 is not approved for all its environments: needs 1 more approval from cab"
         in await fake.succeeded_message(promotion)
     )
     assert fake.helm.calls == []

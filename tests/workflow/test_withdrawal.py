@@ -42,7 +42,7 @@ async def test_a_withdrawn_sign_off_closes_later_environments(fake: FakeWorld) -
     await withdraw(fake, first)
     assert await fake.gate(second, "Order") == "UpstreamResultWithdrawn"
     row = (await fake.status("Release", "payments-1.0.0"))["environments"][0]
-    assert ("signedOffAt" in row, row["withdrawn"]) == (True, "bea withdrew, needs 1 more of role business")
+    assert ("signedOffAt" in row, row["withdrawn"]) == (True, "bea withdrew, so it needs 1 sign-off from business")
     assert (await fake.status("Release", "payments-1.0.0")).get("passed") is None
     assert fake.records(AuditAction.WITHDRAWN)[-1].spec.by == "bea"
 
@@ -117,7 +117,7 @@ async def test_too_few_other_sign_offs_close_the_gate(fake: FakeWorld) -> None:
     first = await chain(fake, count=2)
     await withdraw(fake, first)
     words = (await fake.status("Release", "payments-1.0.0"))["environments"][0]["withdrawn"]
-    assert words == "bea withdrew, needs 1 more of role business"
+    assert words == "bea withdrew, so it needs 1 more sign-off from business"
 
 
 async def test_a_late_rejection_closes_later_environments(fake: FakeWorld) -> None:

@@ -47,7 +47,7 @@ def withdrawn_sign_off(
     if not withdrawn or count.complete or needs == ():
         return None
     names = ", ".join(dict.fromkeys(withdrawn))
-    return f"{names} withdrew{f', needs {count.missing}' if needs else ''}"
+    return f"{names} withdrew, so it needs {count.describe_missing('sign-off')}" if needs else f"{names} withdrew"
 
 
 def _withdrawals(entries: Sequence[SignOff], plan: str | None, persons: Persons) -> Iterator[SignOff]:

@@ -127,7 +127,7 @@ def test_ignored_approvals_are_listed() -> None:
     stale = approval("bob@example", plan_digest=digest("older"))
     waits_for = judged(change(approvals=[ALICE, stale])).status.waits_for
     assert waits_for is not None
-    assert "1/2 cab, needs 1 more of role cab; not counted: bob@example (cab) refers to another plan" in waits_for
+    assert "needs 1 more approval from cab; not counted: bob@example (cab) refers to another plan" in waits_for
 
 
 def test_the_approve_command_contains_the_plan_digest() -> None:

@@ -152,7 +152,7 @@ def test_missing_ratifications_are_requested() -> None:
     word = ratified(found)
     assert [need.role for need in missing_ratifying_roles(found, word)] == ["cab"]
     assert word is not None
-    assert word.missing == "ratification 1/2 cab, needs 1 more of role cab"
+    assert word.missing == "its ratification needs 1 more approval from cab"
 
 
 @pytest.mark.parametrize(

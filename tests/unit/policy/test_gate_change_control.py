@@ -127,11 +127,11 @@ def test_a_rejection_is_kept_after_an_edit() -> None:
 @pytest.mark.parametrize(
     ("entries", "why"),
     [
-        ([], "0/2 cab"),
-        ([ALICE], "1/2 cab"),
-        ([ALICE, ALICE], "1/2 cab"),
-        ([ALICE, approval("ALICE@example")], "1/2 cab"),
-        ([ALICE, approval("bob@example", "ecab")], "1/2 cab"),
+        ([], "needs 2 approvals from cab"),
+        ([ALICE], "needs 1 more approval"),
+        ([ALICE, ALICE], "needs 1 more approval"),
+        ([ALICE, approval("ALICE@example")], "needs 1 more approval"),
+        ([ALICE, approval("bob@example", "ecab")], "needs 1 more approval"),
         ([ALICE, approval("jo@example")], "jo@example (cab) is the creator of the change"),
         ([ALICE, approval("rita@example")], "rita@example (cab) is the requester"),
         ([ALICE, approval("Rita@Example")], "is the requester"),
@@ -147,8 +147,8 @@ def test_a_rejection_is_kept_after_an_edit() -> None:
         ([ALICE, approval("bob@example", generation=None)], "refers to no specific generation and plan"),
         ([ALICE, approval("bob@example", plan_digest=digest("x"))], "bob@example (cab) refers to another plan"),
         ([ALICE, approval("bob@example", plan_digest=None)], "refers to no specific generation and plan"),
-        ([ALICE, BOB, approval("bob@example", decision="Withdrawn")], "1/2 cab"),
-        ([ALICE, BOB, approval("bob@example", decision="Withdrawn", plan_digest=digest("x"))], "1/2 cab"),
+        ([ALICE, BOB, approval("bob@example", decision="Withdrawn")], "needs 1 more approval"),
+        ([ALICE, BOB, approval("bob@example", decision="Withdrawn", plan_digest=digest("x"))], "needs 1 more approval"),
         ([ALICE, BOB, approval("bob@example", plan_digest=digest("x"))], "refers to another plan"),
     ],
 )

@@ -251,7 +251,7 @@ def test_an_approved_override_passes_the_freeze() -> None:
     one = world(freezes=frozen, changes=(change(**ASKS, approvals=[approval("alice")]),))
     found = verdict(reasons.FREEZE, one)
     assert found.reason == reasons.FREEZE_ACTIVE
-    assert "override requested by change chg-1042: 1/2 cab, needs 1 more of role cab" in found.message
+    assert "override requested by change chg-1042: needs 1 more approval from cab" in found.message
     assert [(row.who, row.what) for row in found.waiting_for] == [
         ("cab", "1 of 2 approvals of chg-1042 to override the freeze")
     ]

@@ -190,7 +190,8 @@ def test_later_objects_do_not_count_for_a_past_time() -> None:
     before = known.as_of(NOW - hours(47))
     asked = gates_at_time(before, first(before), "production", NOW - hours(47))
     assert reasons.CHANGE_CONTROL in {row.gate for row in asked.closed}
-    assert "0/2 cab" in next(row.verdict.message for row in asked.closed if row.gate == reasons.CHANGE_CONTROL)
+    message = next(row.verdict.message for row in asked.closed if row.gate == reasons.CHANGE_CONTROL)
+    assert "needs 2 approvals from cab" in message
     assert gates_at_time(known.as_of(NOW), first(known), "production", NOW).closed == ()
 
 

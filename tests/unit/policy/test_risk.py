@@ -207,13 +207,13 @@ def test_a_high_risk_needs_more_approvals() -> None:
     risky = world(stack_environments=strict(), changes=(change(risk=HIGH),))
     found = verdict(reasons.CHANGE_CONTROL, risky)
     assert found.reason == reasons.APPROVALS_MISSING
-    assert "2/3 cab" in found.message
+    assert "needs 1 more approval from cab" in found.message
 
 
 def test_the_higher_of_computed_and_declared_risk_counts() -> None:
     humble = change(risk={"impact": "Low", "likelihood": "Low", "assessment": "none"})
     s = world(stack_environments=strict(), changes=(humble,), plan=planned(reversible=False))
-    assert "2/3 cab" in verdict(reasons.CHANGE_CONTROL, s).message
+    assert "needs 1 more approval from cab" in verdict(reasons.CHANGE_CONTROL, s).message
 
 
 def seen(base: str, risk: str) -> Any:

@@ -10,7 +10,7 @@ from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftStatus
-from lockflight.api.promotion import Phase, PlanStatus, Promotion
+from lockflight.api.promotion import Outcome, Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
@@ -115,7 +115,7 @@ def _counted_evidence(release: Release, promotions: Sequence[Promotion]) -> Mapp
         for promotion in sorted(promotions, key=lambda p: str(p.metadata.creation_timestamp))
         if promotion.spec.release_ref.name == release.metadata.name
         for gate in promotion.status.gates
-        if gate.name == reasons.EVIDENCE and gate.message
+        if gate.name == reasons.EVIDENCE and gate.message and gate.outcome is not Outcome.NOT_APPLICABLE
     }
 
 

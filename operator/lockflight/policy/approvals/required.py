@@ -70,17 +70,30 @@ class Count:
 
     @property
     def missing(self) -> str:
-        """Such as ``1 more of role cab``."""
-        parts = [f"{n.count - self._have(n)} more of role {n.role}" for n in self.needs if self._have(n) < n.count]
-        if self.lacks_only_conditions:
-            return f"a confirmation of the condition {list_conditions(self.unmet)}"
-        return ", ".join(parts) or "other people: one person counts once across roles"
+        """Such as ``1 more approval from cab``."""
+        return self.describe_missing("approval")
 
     @property
     def shortfall(self) -> str:
-        """Progress, what is missing, and which approvals do not count."""
+        """Such as ``needs 2 approvals from cab``, and which approvals do not count."""
+        return self.describe_shortfall("approval")
+
+    def describe_missing(self, decision: str) -> str:
+        """What is missing. ``decision`` is what people give, such as an approval or a sign-off."""
+        if self.lacks_only_conditions:
+            return f"a confirmation of the condition {list_conditions(self.unmet)}"
+        parts = []
+        for need in self.needs:
+            given = self._have(need)
+            if (lacking := need.count - given) > 0:
+                more, plural = "more " if given else "", "s" if lacking > 1 else ""
+                parts.append(f"{lacking} {more}{decision}{plural} from {need.role}")
+        return " and ".join(parts) or "other people: one person counts once across roles"
+
+    def describe_shortfall(self, decision: str) -> str:
+        """What is missing, and which decisions do not count."""
         ignored = f"; not counted: {', '.join(self.ignored)}" if self.ignored else ""
-        return f"{self.summary}, needs {self.missing}{ignored}"
+        return f"needs {self.describe_missing(decision)}{ignored}"
 
     def missing_roles(self) -> tuple[tuple[str, str], ...]:
         """The roles that still need approvals, with their progress, such as ``('cab', '1 of 2')``."""

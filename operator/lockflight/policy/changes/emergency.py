@@ -249,7 +249,7 @@ class Ratification:
             return f"{self.count.rejected_by} refused to ratify it: roll it back, then review it with outcome BackedOut"
         uncounted = [each.message for each in self.uncounted]
         ignored = f"; not counted: {', '.join(uncounted)}" if uncounted else ""
-        return f"ratification {self.count.summary}, needs {self.count.missing}{ignored}"
+        return f"its ratification needs {self.count.missing}{ignored}"
 
 
 def ratification_state(

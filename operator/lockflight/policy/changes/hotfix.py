@@ -192,7 +192,7 @@ def _confirmed_by(s: Snapshot, change: ChangeRequest, now: datetime) -> HotfixSt
         return HotfixStatus(counts=False, reason=f"change {name} was rejected by {count.rejected_by}")
     return HotfixStatus(
         counts=False,
-        reason=f"change {name} lacks hotfix approvals: {count.summary}, needs {count.missing}",
+        reason=f"change {name} lacks hotfix approvals: it needs {count.missing}",
     )
 
 

@@ -120,7 +120,7 @@ def freeze_override(s: Snapshot, freeze: FreezeWindow, now: datetime) -> FreezeO
     count = change_approvals_for_target(s, change, needs, change.status.plan_digest).count(s.rights, now)
     if count.complete:
         return FreezeOverride(granted=True, count=count)
-    state = f"rejected by {count.rejected_by}" if count.rejected_by else f"{count.summary}, needs {count.missing}"
+    state = f"rejected by {count.rejected_by}" if count.rejected_by else f"needs {count.missing}"
     return FreezeOverride(granted=False, reason=f"override requested by change {name}: {state}", count=count)
 
 

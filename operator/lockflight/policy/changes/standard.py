@@ -76,7 +76,7 @@ def check_standard_change(
     if not count.complete:
         return waiting(
             reasons.CATALOG_APPROVALS_MISSING,
-            f"standard change {name} has {count.shortfall}",
+            f"standard change {name} {count.shortfall}",
             waiting_for=[
                 WaitingFor(who=role, what=f"{progress} approvals of standard change {name}")
                 for role, progress in count.missing_roles()

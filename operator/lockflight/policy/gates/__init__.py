@@ -173,6 +173,7 @@ APPLIES: Final[Mapping[str, Applies]] = {
     reasons.DRIFT: Applies(_UNLESS_REMOVE),
     reasons.ADMISSION: Applies(_ALWAYS, Tier.UAT),
 }
+_NOUNS: Final = {Action.DEPLOY: "deployment", Action.ROLLBACK: "rollback", Action.REMOVE: "removal"}
 
 
 def applies(gate: str, action: Action, tier: Tier) -> bool:
@@ -186,7 +187,8 @@ def exemption(gate: str, s: Snapshot, now: datetime) -> str | None:
         return None
     action, tier = s.promotion.spec.action, s.effective.spec.tier
     if not applies(gate, action, tier):
-        return f"does not apply to action {action} in tier {tier}"
+        is_too_low = tier.rank < APPLIES[gate].lowest_tier.rank
+        return f"not needed in tier {tier}" if is_too_low else f"not needed for a {_NOUNS[action]}"
     if action is Action.ROLLBACK and PromotionKind.BACK_OUT not in APPLIES[gate].kinds:
         permission = back_out(s, now)
         return permission.message if permission is not None and permission.covered else None

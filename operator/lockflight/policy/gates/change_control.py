@@ -270,7 +270,7 @@ def _approved(
     if not count.complete:
         return waiting(
             reasons.APPROVALS_MISSING,
-            f"change {name} has {count.shortfall}",
+            f"change {name} {count.shortfall}",
             waiting_for=[
                 WaitingFor(who=role, what=f"{progress} approvals of {name}") for role, progress in count.missing_roles()
             ],

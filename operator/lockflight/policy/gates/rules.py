@@ -101,7 +101,7 @@ class RuleStatus:
         if count.rejected_by:
             return f"{self.name} was rejected by {count.rejected_by}: edit it and have the new version approved"
         edited_by = f", edited by {', '.join(sorted(meta.editors))}," if meta.editors else ""
-        return f"{self.name}{edited_by} has {count.shortfall}"
+        return f"{self.name}{edited_by} {count.shortfall}"
 
     @property
     def approve_command(self) -> str:

@@ -154,4 +154,4 @@ def sign_offs(promotion: Promotion, effective: EffectiveEnvironment, release: Re
         return SignOffs(complete=True, rejected=False, message="no sign-off is required")
     if count.complete:
         return SignOffs(complete=True, rejected=False, message=f"signed off by {', '.join(count.people)}")
-    return SignOffs(complete=False, rejected=False, message=f"sign-offs {count.shortfall}")
+    return SignOffs(complete=False, rejected=False, message=count.describe_shortfall("sign-off"))
