@@ -2376,6 +2376,36 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              removedTargets:
+                description: Applications that were removed, as long as promotions exist that had deployed them.
+                items:
+                  description: An application that a promotion has removed from a target.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    namespace:
+                      description: Target namespace.
+                      maxLength: 253
+                      type: string
+                    promotionUID:
+                      description: UID of the Promotion that removed it.
+                      maxLength: 64
+                      type: string
+                    removedAt:
+                      description: When the removal began.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                  required:
+                  - application
+                  - namespace
+                  - removedAt
+                  - promotionUID
+                  type: object
+                maxItems: 256
+                type: array
               running:
                 description: Running releases, as shown by kubectl get.
                 maxLength: 65536

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 from lockflight.policy.backup.orders import State
 from lockflight.workflow.gather.selftest import check_everything
-from tests.simulation.judge.model import FINAL, PRODUCTION
+from tests.simulation.judge.model import FINAL, PRODUCTION, Release
 from tests.simulation.memory import MemoryStage
 from tests.simulation.people import People
 from tests.workflow.faults import Kind, Strike
@@ -32,6 +32,7 @@ class Events(People):
     stage: MemoryStage
     _backup: dict[str, tuple[int, set[str], int]]
     """Edition, editors, and hold of each change when the last backup was made."""
+    _releases_in_backup: dict[str, Release]
 
     async def wait(self, minutes: int) -> str:
         await self.stage.wait(timedelta(minutes=minutes))
@@ -122,6 +123,7 @@ class Events(People):
         answer = await self.stage.back_up()
         self.model.expect(11, "a backup", answer.state is State.DONE, f"the backup has failed: {answer.message}")
         self._backup = {name: (c.edition, {*c.editors}, c.held_at) for name, c in self.model.changes.items()}
+        self._releases_in_backup = {v: each for v, each in self.model.releases.items() if self._release(v)}
         return "petra makes a backup"
 
     async def restore(self) -> str | None:
@@ -144,9 +146,12 @@ class Events(People):
         return "the hub is lost, and restored from the backup"
 
     def _forget_what_was_lost(self) -> None:
-        """Edits of changes are not in the audit trail, so the archive cannot know them."""
+        """Edits of changes and the content of releases are not in the audit trail, so the archive cannot know them."""
         stage, model = self.stage, self.model
         model.restored_at = model.moment()
+        for version, release in self._releases_in_backup.items():
+            release.held_at = release.held_at or model.releases[version].held_at
+            model.releases[version] = release
         for name, change in model.changes.items():
             if stage.find("ChangeRequest", name) is None:
                 change.lost = change.lost or stage.now()

@@ -1,5 +1,6 @@
 """The end of a history: the trouble is over, and people do what the messages ask. Invariants 11 to 13."""
 
+import re
 from collections.abc import Awaitable
 
 from tests.simulation.events import Events
@@ -140,11 +141,13 @@ class Actions(Events):
             return await self.edit_change(change, rollbackPlan={"strategy": "Manual", "steps": ["ask"]})
         drift = self.stage.status("Environment", PRODUCTION).get("drift", ())
         if "DriftDetected" in reasons and not facts.accepts_drift:
-            if not drift:
+            digests = [each["digest"] for each in drift if "digest" in each]
+            digests += re.findall(r"--digest (sha256:\w+)", str(self.stage.status("Promotion", promotion)["gates"]))
+            if not digests:
                 await self.stage.compare()
                 return None
             facts.accepts_drift = True
-            accepted = [{"environment": PRODUCTION, "drift": each["digest"]} for each in drift if "digest" in each]
+            accepted = [{"environment": PRODUCTION, "drift": each} for each in digests]
             return await self.edit_change(change, acceptDrift=accepted[:1])
         if "ReleaseHeld" in reasons:
             return await self.hold_release(self.model.promotions[promotion].version, held=False)

@@ -584,6 +584,15 @@ class UnknownTarget(Schema):
     last_started: ObjectName | None = Field(None, description="Version of the last start that the audit trail has.")
 
 
+class RemovedTarget(Schema):
+    """An application that a promotion has removed from a target."""
+
+    application: ObjectName = Field(description="Name of the application.")
+    namespace: ObjectName = Field(description="Target namespace.")
+    removed_at: Time = Field(description="When the removal began.")
+    promotion_uid: Uid = Field(alias="promotionUID", description="UID of the Promotion that removed it.")
+
+
 class UnreachableCluster(Schema):
     """A target cluster whose condition Ready is False."""
 
@@ -613,6 +622,9 @@ class EnvironmentStatus(RuleStatus):
     unknown_targets: Annotated[tuple[UnknownTarget, ...], Field(max_length=256)] | None = Field(
         None,
         description="After a restore: applications of which it is not known what runs, until their next promotion.",
+    )
+    removed_targets: Annotated[tuple[RemovedTarget, ...], Field(max_length=256)] | None = Field(
+        None, description="Applications that were removed, as long as promotions exist that had deployed them."
     )
     unreachable_clusters: Annotated[tuple[UnreachableCluster, ...], Field(max_length=64)] = Field(
         (), description="Its clusters that cannot be used now, for people who may not read the Cluster objects."
@@ -735,6 +747,10 @@ class Environment(Restorable):
     def target_of(self: Self, application: str) -> TargetStatus | None:
         """What runs of ``application`` in the selected cluster."""
         return next((row for row in self.targets if row.application == application), None)
+
+    def is_unknown(self: Self, application: str) -> bool:
+        """Whether it is not known what runs of ``application``, because it was deployed after the restored backup."""
+        return any(each.application == application for each in self.status.unknown_targets or ())
 
     def describe_target(self: Self, row: TargetStatus | DriftStatus) -> str:
         """The application, and its cluster if the environment has several."""

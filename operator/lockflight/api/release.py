@@ -513,6 +513,9 @@ class Passage(Schema):
     longest_soak: Duration = Field(
         "0s", description="Longest time that it was running and verified without interruption."
     )
+    replaced_at: Time | None = Field(
+        None, description="While it does not run: when a promotion last began to replace or remove it."
+    )
     promotion_uid: Uid = Field("", alias="promotionUID", description="UID of the Promotion that deployed it.")
     images: Annotated[tuple[Image, ...], Field(max_length=256)] = Field((), description="Images that were running.")
     beside: Neighbors = Field(

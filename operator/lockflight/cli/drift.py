@@ -74,16 +74,40 @@ def show(app: App, *, environment: str, application: str | None) -> None:
     shell_complete=complete_changes,
     help="Change that accepts the drift.",
 )
+@click.option(
+    "--digest",
+    metavar="DIGEST",
+    help="Accept the drift with this digest. Gate Drift names it after a restore, when drift show cannot.",
+)
 @yes_option
 @command_options
 @pass_app
-def accept(app: App, *, environment: str, change: str, yes: bool) -> None:
+def accept(app: App, *, environment: str, change: str, yes: bool, digest: str | None = None) -> None:
     """Accept the drift in a change, whose deployment then overwrites it. The change has to be approved again."""
     change_request = get(app, ChangeRequest, change)
     if environment not in change_request.spec.environments:
         msg = f"change {change} is for {', '.join(change_request.spec.environments)}: name a change for {environment}"
         raise CliError(msg)
-    only = get(app, Release, change_request.spec.release).spec.application if change_request.spec.release else None
+    if digest is None:
+        accepting = accept_drift_spec(change_request, environment, _show_acceptable(app, change_request, environment))
+    else:
+        before = [each.dump() for each in change_request.spec.accept_drift]
+        added = {"environment": environment, "drift": digest}
+        accepting = None if added in before else {"acceptDrift": [*before, added]}
+    if not confirm(app, f"Let {change} overwrite this? Its approvals become void", yes=yes):
+        return
+    if accepting is None:
+        output.show_object(
+            app, change_request.dump(), CHANGE_REQUEST.plural, "unchanged: it already accepts exactly this drift"
+        )
+        return
+    written = edit(app, CHANGE_REQUEST, app.api.get(CHANGE_REQUEST, app.namespace, change), accepting)
+    output.show_object(app, written, CHANGE_REQUEST.plural, "accepts the drift, and has to be approved again")
+
+
+def _show_acceptable(app: App, change: ChangeRequest, environment: str) -> Sequence[DriftStatus]:
+    """The drift of what the change brings. Raises CliError if there is none."""
+    only = get(app, Release, change.spec.release).spec.application if change.spec.release else None
     current = _up_to_date(app, environment, only)
     rows = [r for r in _drift_rows(current, only) if r.state is DriftState.DRIFTED and r.digest]
     if not rows:
@@ -92,16 +116,7 @@ def accept(app: App, *, environment: str, change: str, yes: bool) -> None:
     for row in rows:
         for line in _drift_lines(current, row):
             output.note("  ".join(cell for cell in line if cell != "-"))
-    if not confirm(app, f"Let {change} overwrite this? Its approvals become void", yes=yes):
-        return
-    accepting = accept_drift_spec(change_request, environment, rows)
-    if accepting is None:
-        output.show_object(
-            app, change_request.dump(), CHANGE_REQUEST.plural, "unchanged: it already accepts exactly this drift"
-        )
-        return
-    written = edit(app, CHANGE_REQUEST, app.api.get(CHANGE_REQUEST, app.namespace, change), accepting)
-    output.show_object(app, written, CHANGE_REQUEST.plural, "accepts the drift, and has to be approved again")
+    return rows
 
 
 @drift.command()
@@ -179,7 +194,8 @@ def _only_known_to_gates(app: App, environment: Environment, application: str | 
     }
     reported = {get(app, Release, name).spec.application for name in releases}
     listed = {row.application for row in environment.status.drift if row.state is not DriftState.UNCHANGED}
-    return {name for name in reported - listed if application in (None, name)}
+    awaited = {name for name in reported - listed if not environment.is_unknown(name)}
+    return {name for name in awaited if application in (None, name)}
 
 
 def _running(environment: Environment, application: str) -> str:

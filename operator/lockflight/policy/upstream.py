@@ -435,4 +435,5 @@ def _with_soak(row: Passage, periods: Sequence[RunningPeriod]) -> Passage:
         [parse_duration(row.longest_soak), *(s.length for s in periods if s.length is not None)], default=timedelta(0)
     )
     running = next((period.since for period in periods if period.until is None), None)
-    return row.with_fields(running_since=running, longest_soak=format_duration(longest))
+    replaced_at = periods[-1].until if periods else row.replaced_at
+    return row.with_fields(running_since=running, replaced_at=replaced_at, longest_soak=format_duration(longest))

@@ -39,6 +39,7 @@ from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems, upstream_environments
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
+from lockflight.policy.environments.waves import removed_targets
 from lockflight.policy.gates.rules import with_metrics_servers
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results
@@ -170,6 +171,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "unreachable_clusters": unreachable_clusters(deps, environment),
                 "configuration": configuration,
                 "running": listed(running) or None,
+                "removed_targets": removed_targets(environment, promotions, rows) or None,
                 "unknown_targets": unknown_targets or None,
                 "in_use": bool(needs),
                 "used_by": "; ".join(needs)[:_MAX_USED_BY] or None,

@@ -176,7 +176,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
-    rows = current_passages(deps, release, environments, effective_environments)
+    rows = current_passages(deps, release.with_fields(status=status), environments, effective_environments)
     running = any(row.running_since is not None for row in rows)
     passed = ", ".join(row.name for row in rows if row.signed)
     # If not all clusters of an environment got it, no proof says that it runs in some of them.

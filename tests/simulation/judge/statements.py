@@ -125,9 +125,12 @@ def _rollback_of(model: Model, deployment: Promotion) -> Promotion | None:
 
 
 def _was_undone(model: Model, deployment: Promotion) -> bool:
-    """Whether any later rollback went back beyond it, even if something else was deployed in between."""
+    """Whether any later rollback used its change, or went back beyond it, even after something else was deployed."""
     later = (each for each in _started(model) if each.first_start.moment > deployment.first_start.moment)
-    return any(each.action == "Rollback" and order(each.version) < order(deployment.version) for each in later)
+    rollbacks = (each for each in later if each.action == "Rollback")
+    return any(
+        each.change is deployment.change or order(each.version) < order(deployment.version) for each in rollbacks
+    )
 
 
 def _started(model: Model) -> list[Promotion]:

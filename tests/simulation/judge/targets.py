@@ -164,6 +164,9 @@ def entered(model: Model, promotion: Promotion, phase: str, now: datetime) -> No
             model.reached.add((13, "urgent during a verification"))
         for place, start in promotion.starts.items():
             target = model.targets[place]
+            has_returned = start.was_taken_back and {*target.runs.values()} == {target.last_verified}
+            if place.environment == UAT and has_returned:
+                model.releases[target.last_verified].runs_in_uat.append(Run(now))
             if phase == "RolledBack" and start.touched:
                 is_whole = len({*target.runs.values()}) <= 1 and promotion.version not in target.half_applied.values()
                 model.expect(

@@ -1028,6 +1028,12 @@ spec:
                       description: UID of the Promotion that deployed it.
                       maxLength: 64
                       type: string
+                    replacedAt:
+                      description: 'While it does not run: when a promotion last began
+                        to replace or remove it.'
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     runningSince:
                       description: Since when the release has been running and verified
                         without interruption.

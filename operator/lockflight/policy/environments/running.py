@@ -1,6 +1,6 @@
 """The account of one target: which revision of each component runs, what ran before, and what was verified."""
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -99,6 +99,27 @@ class TargetHistory:
         return frozenset(
             filter(None, (self.shown.version if self.shown else None, release.spec.version if release else None))
         )
+
+    def irreversible_versions(self) -> Mapping[str, bool]:
+        """The versions that may have left something that cannot be undone, and whether that is certain.
+
+        It is not if the release and its promotion were deleted.
+        """
+        found = {}
+        for revision in (each for top in self.newest() for each in self.in_place(top.helm_release) if each.version):
+            release = self.releases.by_digest.get(revision.release_digest)
+            promotion = self.promotions.by_uid.get(revision.promotion_uid)
+            version = revision.version.replace("_", "+")
+            if (release and release.spec.irreversible()) or (promotion and promotion.status.irreversible):
+                found[version] = True
+            elif release is None and promotion is None:
+                found[version] = False
+        # One that got no further than an external step has no revision.
+        last = self.last_change()
+        is_irreversible = last is not None and last.spec.action is Action.DEPLOY and last.status.irreversible
+        if last is not None and is_irreversible and (release := self.releases.get(last.spec.release_ref.name)):
+            found[release.spec.version] = True
+        return found
 
     def last_change(self) -> Promotion | None:
         """The promotion that changed the target last, and was not backed out; None if that one was deleted."""

@@ -484,9 +484,14 @@ def running_periods(row: Passage, release: Release, promotions: Sequence[Promoti
     ``promotions`` are the application's promotions into the environment that have started.
     """
     since, periods = row.running_since, []
+    # Earlier promotions are in the proof already. Some may have been deleted, so the rest would tell another story.
+    counted_until = row.running_since or row.replaced_at
+    if since is None and any(_started_at(promotion) == counted_until for promotion in promotions):
+        # The one that replaced it may still back out.
+        since = counted_until
     for promotion in sorted(promotions, key=execution_order):
         start = _started_at(promotion)
-        if row.running_since is not None and start < row.running_since:
+        if counted_until is not None and start < counted_until:
             continue
         before, verified = since, promotion.status.verified_at
         if before is not None:

@@ -5,19 +5,24 @@ Between two clusters, the promotion waits as it did before the first one, and th
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import TypeVar
 
 from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.common import parse_duration
-from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment import Environment, RemovedTarget, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watching
 from lockflight.policy.environments.revisions import newest_revision, revision_is_verified
-from lockflight.policy.environments.targets import revisions_from_status, target_statuses
+from lockflight.policy.environments.targets import (
+    execution_order,
+    promoted_application,
+    revisions_from_status,
+    target_statuses,
+)
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.difference import compare_with_plan
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
@@ -27,6 +32,8 @@ from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision
 T = TypeVar("T")
 
 _DONE = ("Deployed", "Unchanged")
+_LONG_AGO = datetime.min.replace(tzinfo=UTC)
+_MAX_REMOVED = 256
 
 
 # Promotions and targets, as they concern one cluster
@@ -87,14 +94,50 @@ def environment_targets(
     environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
 ) -> tuple[TargetStatus, ...]:
     """What runs in the environment: one row for each application and cluster."""
+    existing = {promotion.metadata.uid for promotion in promotions}
+    # Without the promotion that removed an application, the one that deployed it would look like the last.
+    removed_at = {
+        (each.application, each.namespace): each.removed_at
+        for each in environment.status.removed_targets or ()
+        if each.promotion_uid not in existing
+    }
     return tuple(
         row
         for each in environment.by_cluster()
-        for row in target_statuses(
-            each.targets,
-            promotions_in(each, promotions),
-            releases,
-        )
+        for row in target_statuses(each.targets, promotions_in(each, promotions), releases)
+        if row.deployed_at > removed_at.get((row.application, row.namespace), _LONG_AGO)
+    )
+
+
+def removed_targets(
+    environment: Environment, promotions: Sequence[Promotion], running: Iterable[TargetStatus]
+) -> tuple[RemovedTarget, ...]:
+    """The removals that have to be remembered, because a promotion that deployed the application still exists."""
+    removals = {(each.application, each.namespace): each for each in environment.status.removed_targets or ()}
+    if any(promotion.spec.action is Action.REMOVE for promotion in promotions):
+        for selected in environment.by_cluster():
+            in_order = sorted(promotions_in(selected, promotions), key=execution_order)
+            for removal in filter(None, map(_removal, in_order)):
+                removals[removal.application, removal.namespace] = removal
+    for target in running:
+        removals.pop((target.application, target.namespace), None)
+    if not removals:
+        return ()
+    deployed = {promoted_application(each) for each in promotions if each.spec.action is not Action.REMOVE}
+    needed = (each for each in removals.values() if each.application in deployed)
+    return tuple(sorted(needed, key=lambda each: each.removed_at)[-_MAX_REMOVED:])
+
+
+def _removal(promotion: Promotion) -> RemovedTarget | None:
+    status = promotion.status
+    has_removed = promotion.spec.action is Action.REMOVE and status.phase is Phase.SUCCEEDED
+    if not has_removed or status.plan is None or status.execution is None:
+        return None
+    return RemovedTarget(
+        application=promoted_application(promotion),
+        namespace=status.plan.namespace,
+        removed_at=status.execution.started_at,
+        promotion_uid=promotion.metadata.uid,
     )
 
 

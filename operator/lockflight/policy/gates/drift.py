@@ -55,6 +55,16 @@ def _drifted(inputs: GateInput, drift: Drift, now: datetime) -> Verdict:
         )
     change = inputs.snapshot.change
     accept = f"{command} accept --env {name} --change {change.metadata.name}" if change is not None else ""
+    environment = inputs.snapshot.environment
+    is_unknown = environment is not None and environment.is_unknown(inputs.release.spec.application)
+    if is_unknown:
+        # The Environment does not list this drift, and there is nothing to revert it to.
+        return waiting(
+            reasons.DRIFT_DETECTED,
+            f"{name} differs from Helm's storage, and since the restore it is not known what was last promoted: "
+            f"{differences}: accept it in a change" + (f" with {accept} --digest {drift.digest}" if accept else ""),
+            now + RECHECK_INTERVAL,
+        )
     if accepted:
         return waiting(
             reasons.DRIFT_CHANGED,

@@ -6,6 +6,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.release import ReleaseType
 from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin, hotfix_status, wrong_base
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.plan import HelmStatus, short_digest, version_label
@@ -17,34 +18,53 @@ from lockflight.policy.terms.versions import version_order
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/version.md."""
     deployed = [r for r in inputs.snapshot.revisions if r.status is HelmStatus.DEPLOYED]
-    labels = {r.version for r in deployed if r.version}
+    running = {r.version.replace("_", "+") for r in deployed if r.version}
+    irreversible = TargetHistory.of(inputs.snapshot).irreversible_versions()
     try:
-        running = {label.replace("_", "+"): version_order(label.replace("_", "+")) for label in labels}
-    except ValueError as problem:
-        return waiting(
-            reasons.CANNOT_EVALUATE, f"the version that runs in {inputs.effective.name} is invalid: {problem}"
-        )
+        highest = max((*running, *irreversible), key=version_order, default=None)
+    except ValueError as error:
+        return waiting(reasons.CANNOT_EVALUATE, f"the version that runs in {inputs.effective.name} is invalid: {error}")
     wrong_base = _wrong_base(inputs)
     if wrong_base is not None:
         return wrong_base
+    if highest is not None and version_order(inputs.release.spec.version) < version_order(highest):
+        if (hotfix := _hotfix_under_test(inputs, highest, now)) is not None:
+            return hotfix
+        if highest in running:
+            return _downgrade(inputs, highest)
+        return _crosses_failure(inputs, highest, is_certain=irreversible[highest])
     if not running:
         return passed("Lockflight has not deployed this application here yet")
-    version, highest = inputs.release.spec.version, max(running, key=running.__getitem__)
-    if version_order(version) < running[highest]:
-        return _lower_version(inputs, highest, now)
-    return _missing_hotfix(inputs) or passed(f"{highest} runs here")
+    return _missing_hotfix(inputs) or passed(f"{max(running, key=version_order)} runs here")
 
 
-def _lower_version(inputs: GateInput, highest: str, now: datetime) -> Verdict:
-    """Below production, a hotfix may replace a higher version while it is tested."""
+def _downgrade(inputs: GateInput, highest: str) -> Verdict:
+    return denied(
+        reasons.DOWNGRADE,
+        f"version {inputs.release.spec.version} is lower than {highest}, which runs in {inputs.effective.name}: "
+        f"to go back, run lockflight -n {inputs.snapshot.stack} promote {inputs.release.metadata.name} --env "
+        f"{inputs.effective.name} --rollback",
+    )
+
+
+def _crosses_failure(inputs: GateInput, failed: str, *, is_certain: bool) -> Verdict:
+    """A migration that has failed may have stopped anywhere, so older code must not meet it."""
+    problem = f"version {inputs.release.spec.version} is lower than {failed}, which failed in {inputs.effective.name}"
+    advice = f"deploy a version that is higher than {failed}"
+    if is_certain:
+        return denied(reasons.DOWNGRADE, f"{problem} and cannot be rolled back (reversible: false): {advice}")
+    return waiting(
+        reasons.CANNOT_EVALUATE,
+        f"{problem} and was deleted, so it is not known whether it can be rolled back: create it again as it was, or "
+        f"{advice}",
+    )
+
+
+def _hotfix_under_test(inputs: GateInput, highest: str, now: datetime) -> Verdict | None:
+    """Below production, a hotfix may replace a higher version while it is tested. None for any other release."""
     status = hotfix_status(inputs.snapshot, now) if inputs.effective.spec.tier is not Tier.PRODUCTION else None
     if status is None:
-        return denied(
-            reasons.DOWNGRADE,
-            f"version {inputs.release.spec.version} is lower than {highest}, which runs in {inputs.effective.name}: "
-            f"to go back, run lockflight -n {inputs.snapshot.stack} promote {inputs.release.metadata.name} --env "
-            f"{inputs.effective.name} --rollback",
-        )
+        return None
     if status.counts:
         return passed(f"a hotfix may replace {highest}, which runs here: {status.reason}", retry_at=status.until)
     return waiting(

@@ -153,7 +153,10 @@ async def compare_target(
     missing += [_older_revision(revision, promoted) for revision, promoted in base.older]
     try:
         async with deps.working_on(namespace):
-            comparisons = await _compare_releases(deps, namespace, base.releases, effective.spec, live or {}, revisions)
+            releases = base.releases
+            if environment.is_unknown(application):
+                releases = tuple([await _returned_to(deps, namespace, each, revisions) for each in releases])
+            comparisons = await _compare_releases(deps, namespace, releases, effective.spec, live or {}, revisions)
             pins = await compare_pins(deps, environment, effective, namespace, revisions)
     except _UnreadableError as problem:
         return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, str(problem))
@@ -334,6 +337,16 @@ async def _promoted_objects(
     if promoted is not None and newest is not None and _digest(promoted) == _digest(newest):
         return None, promoted
     return _unknown_revision(base.newest, _digest(newest) if newest is not None else ""), promoted or ()
+
+
+async def _returned_to(deps: Deps, namespace: str, base: Baseline, revisions: Sequence[Revision]) -> Baseline:
+    """The baseline if nobody recorded the last rollback: a promoted revision with the same objects as the newest."""
+    newest = await _objects_of_revision(deps, namespace, base.newest) if base.newest != base.promoted else None
+    promoted = (each for each in revisions if each.promotion_uid and each.helm_release == base.newest.helm_release)
+    for revision in promoted if newest is not None else ():
+        if _digest(await _objects_of_revision(deps, namespace, revision) or ()) == _digest(newest or ()):
+            return Baseline(base.newest, revision)
+    return base
 
 
 def _unknown_revision(revision: Revision, value: str = "") -> Difference:

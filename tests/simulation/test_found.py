@@ -1,0 +1,92 @@
+"""Histories in which the simulation has found a fault, in steps that do not depend on a seed."""
+
+import pytest
+
+from tests.simulation.history import History, Step, play
+from tests.simulation.judge.model import UAT, Rules
+
+
+def step(action, /, **arguments):
+    return Step(action, arguments)
+
+
+def promoted(version, name, **change):
+    action = "Remove" if change.get("removes") else "Deploy"
+    return (
+        step("change", name=f"chg-{name}", version=version, **change),
+        step("approve", change=f"chg-{name}"),
+        step("promote", name=name, version=version, change=f"chg-{name}", action=action),
+    )
+
+
+def shipped(version, name, **release):
+    return step("release", version=version, **release), *promoted(version, name)
+
+
+def in_uat(version, name):
+    return (
+        step("release", version=version),
+        step("promote", name=name, version=version, environment=UAT),
+        step("sign_off", promotion=name),
+    )
+
+
+BACKED_OUT_AFTER_THE_BACKUP = (
+    *shipped("1.0.0", "first"),
+    step("back_up"),
+    step("fail", component="app"),
+    *shipped("1.1.0", "second"),
+    step("restore"),
+)
+HISTORIES = {
+    "a rollback right after its release was created again": (
+        Rules(),
+        *shipped("1.0.0", "first"),
+        *shipped("1.1.0", "second"),
+        step("review", change="chg-first"),
+        step("delete", kind="Release", name="1.0.0"),
+        step("recover", then="rollback"),
+    ),
+    "a back-out after the backup is no drift": (Rules(), *BACKED_OUT_AFTER_THE_BACKUP, step("recover", then="release")),
+    "drift that only the gate knows can be accepted": (
+        Rules(),
+        *BACKED_OUT_AFTER_THE_BACKUP,
+        step("by_hand", helm=True),
+        step("recover", then="release"),
+    ),
+    "the old version is deployed after an irreversible one has failed": (
+        Rules(),
+        *shipped("1.0.0", "first"),
+        step("fail", component="app"),
+        *shipped("1.1.0", "second", irreversible=("app",)),
+        *promoted("1.0.0", "third", strategy="Manual"),
+        step("delete", kind="Promotion", name="second"),
+        step("cancel", change="chg-second"),
+        *promoted("1.0.0", "fourth", strategy="Manual"),
+        step("recover", then="release"),
+    ),
+    "the promotion of a removal is deleted": (
+        Rules(),
+        *shipped("1.0.0", "first"),
+        *promoted("1.0.0", "removal", removes=True),
+        step("delete", kind="Promotion", name="removal"),
+        step("wait", minutes=3),
+    ),
+    "the promotion that ended a soak is deleted": (
+        Rules(uat=True, soak=True),
+        *in_uat("1.0.0", "first"),
+        *in_uat("1.1.0", "second"),
+        step("delete", kind="Promotion", name="second"),
+        step("wait", minutes=15),
+        *promoted("1.0.0", "third"),
+        step("wait", minutes=15),
+    ),
+}
+
+
+@pytest.mark.parametrize("name", HISTORIES)
+def test_the_invariants_hold(name):
+    rules, *steps = HISTORIES[name]
+    outcome = play(History(rules, tuple(steps)))
+    assert not outcome.findings, "\n".join(map(str, (*outcome.story, *outcome.findings)))
+    assert len(outcome.taken) == len(steps), "\n".join(outcome.story)
