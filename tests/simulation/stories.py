@@ -328,10 +328,19 @@ class _Author:
         self.add("review", change=change, outcome=self.pick("", "", "", "Failed"), accepts=self.pick(None, True))
 
     def tidy_up(self) -> None:
+        if self.chance(0.3):
+            self.delete_last_promotions()
+            return
         kind, names = self.pick(
             ("Promotion", self.promotions), ("ChangeRequest", self.changes), ("Release", self.versions)
         )
         self.add("delete", kind=kind, name=self.pick(*names or ["nothing"]))
+
+    def delete_last_promotions(self) -> None:
+        """That leaves the older ones to tell what happened."""
+        names = [step.arguments["name"] for step in self.steps if step.action in ("promote", "back_out")]
+        for name in names[: -self.pick(2, 3, 4) : -1]:
+            self.add("delete", kind="Promotion", name=name)
 
     def time_passes(self) -> None:
         self.add("wait", minutes=self.pick(3, 15, 3 * _HOUR, 26 * _HOUR, 6 * _DAY))

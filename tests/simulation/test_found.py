@@ -65,6 +65,16 @@ HISTORIES = {
         *promoted("1.0.0", "fourth", strategy="Manual"),
         step("recover", then="release"),
     ),
+    "the first deployment fails halfway, twice, and the third is backed out": (
+        Rules(),
+        step("fail", component="web"),
+        *shipped("1.0.0", "first", components=("app", "web"), irreversible=("web",)),
+        step("fail", component="web"),
+        step("promote", name="again", version="1.0.0", change="chg-first"),
+        step("fail", component="web"),
+        *shipped("1.1.0", "second", components=("app", "web")),
+        step("recover", then="release"),
+    ),
     "the promotion of a removal is deleted": (
         Rules(),
         *shipped("1.0.0", "first"),

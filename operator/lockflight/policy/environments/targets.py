@@ -137,6 +137,8 @@ def target_statuses(
         application = promoted_application(promotion)
         if promotion.status.left and (row := _after_failure(result.get(application), promotion, by_uid, releases)):
             result[application] = row
+        elif _has_left_nothing(promotion, result.get(application)):
+            del result[application]
     before = {row.application: row for row in rows}
     by_application: defaultdict[str, list[Promotion]] = defaultdict(list)
     for promotion in promotions:
@@ -144,6 +146,15 @@ def target_statuses(
     return tuple(
         _with_promoted_revisions(row, before.get(name), by_application[name]) for name, row in sorted(result.items())
     )
+
+
+def _has_left_nothing(promotion: Promotion, current: TargetStatus | None) -> bool:
+    """Whether a back-out has uninstalled what an earlier promotion had left unverified, too."""
+    status, execution = promotion.status, promotion.status.execution
+    if current is None or execution is None or status.finished_at is None or status.left:
+        return False
+    has_uninstalled = execution.remediation == "Uninstall" and status.phase in _REVERTED_PHASES
+    return has_uninstalled and current.verified_at is None and current.deployed_at <= execution.started_at
 
 
 def _order_of_changes(promotion: Promotion) -> tuple[datetime, int, str]:
@@ -175,22 +186,30 @@ def _after_failure(
         first.release_digest,
     )
     if is_mixed(left) or (is_incomplete and not runs_as_shown):
-        return current.with_fields(state=MIXED, components=left) if current is not None else None
+        return _mixed(current, left, failed)
     if current is not None and runs_as_shown and current.components is None:
         has_returned = failed.status.execution is not None and failed.status.execution.remediation == "Rollback"
         if current.verified_at is not None or not has_returned:
             return current
-    returned = (_target_status(deployer, releases) if deployer else None) or _without_promotion(first, failed)
+    returned = _target_status(deployer, releases) if deployer else None
+    if returned is None and first.verified:
+        returned = _without_promotion(first, failed)
     if returned is None:
-        return current if runs_as_shown or current is None else current.with_fields(state=MIXED, components=left)
+        return current if runs_as_shown else _mixed(current, left, failed)
     # With that time, it stays so when the failed promotion is deleted before those that it has undone.
     return returned.with_fields(deployed_at=finished_at)
 
 
+def _mixed(current: TargetStatus | None, left: Sequence[RunningComponent], failed: Promotion) -> TargetStatus | None:
+    """The target with what runs of each component, also if no deployment there was ever complete."""
+    known = current or next(filter(None, (_without_promotion(each, failed) for each in left)), None)
+    return known.with_fields(state=MIXED, components=tuple(left)) if known is not None else None
+
+
 def _without_promotion(running: RunningComponent, failed: Promotion) -> TargetStatus | None:
-    """The target after a back-out to a deployment whose promotion was deleted. Its plan digest is cut short."""
+    """The target as a failed promotion found it, if no complete deployment tells more. Its plan digest is cut short."""
     status = failed.status
-    if not (running.release and running.digest and running.verified and status.plan and status.finished_at):
+    if not (running.release and running.digest and status.plan and status.finished_at):
         return None
     return TargetStatus(
         application=promoted_application(failed),
