@@ -266,3 +266,29 @@ subjects:
 - apiGroup: rbac.authorization.k8s.io
   kind: Group
   name: system:authenticated
+{{- if ne .Release.Namespace "lockflight-system" }}
+---
+# This path does not exist, so the role permits nothing. The command line reads the operator's namespace from it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: lockflight-operator-namespace
+  labels: {{- include "lockflight.labels" . | nindent 4 }}
+rules:
+- nonResourceURLs: [/lockflight.dev/operator-namespace/{{ .Release.Namespace }}]
+  verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: lockflight-operator-namespace
+  labels: {{- include "lockflight.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: lockflight-operator-namespace
+subjects:
+- apiGroup: rbac.authorization.k8s.io
+  kind: Group
+  name: system:authenticated
+{{- end }}

@@ -7,17 +7,32 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from functools import wraps
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from functools import partial, wraps
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 import click
 
-from lockflight.cli.commands import GlobalOption
+from lockflight.cli.commands import CliError, ForbiddenError, GlobalOption, NotFoundError
 
 if TYPE_CHECKING:
     from lockflight.cli.client import Api
+    from lockflight.cli.whereabouts import Whereabouts
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+ROOT_VARIABLE: Final = "LOCKFLIGHT_ROOT_NAMESPACE"
+
+_UNSET_NAMESPACE: Final = "default"
+"""The namespace of a context that names none."""
+
+_WITHOUT_ONE_STACK: Final = frozenset({"adopt", "ui", "whoami"})
+"""Commands that look for no stack: they draft a new one, or show all."""
+
+_ONLY_READING: Final = frozenset(
+    {"status", "why", "diff", "plan", "train", "calendar", "values", "compare", "report", "env", "rights"}
+    | {"cab agenda", "cab minutes", "drift show", "audit show", "audit rules"}
+)
+"""Commands, and groups of commands, that change nothing and permit nothing."""
 
 
 @dataclass(slots=True)
@@ -36,6 +51,12 @@ class App:
     server: "Api | None" = None
     unreadable: dict[tuple[str, str, str], str] = field(default_factory=dict)
     """The problems of objects that lists have left out so far, by kind, namespace, and name."""
+    chosen_root: str | None = None
+    """The operator's namespace from ``--root-namespace``."""
+    finds_stack: bool = False
+    """Whether the caller's only stack replaces a namespace that is no stack."""
+    _used_namespace: str | None = None
+    _whereabouts: "Whereabouts | None" = None
 
     @property
     def api(self) -> "Api":
@@ -47,18 +68,65 @@ class App:
         return self.server
 
     @property
+    def whereabouts(self) -> "Whereabouts":
+        """The operator's namespace and the caller's stacks."""
+        if self._whereabouts is None:
+            from lockflight.cli.whereabouts import Whereabouts
+
+            self._whereabouts = Whereabouts(self.api, self.chosen_root or os.environ.get(ROOT_VARIABLE))
+        return self._whereabouts
+
+    @property
     def namespace(self) -> str:
-        """The namespace from ``-n``, else from the kubeconfig's context."""
+        """The namespace from ``-n``, else from the kubeconfig's context, else the caller's only stack.
+
+        Raises click.UsageError if that leaves several stacks.
+        """
         if self.chosen_namespace:
-            return self.chosen_namespace
-        return self.api.namespace
+            self._used_namespace = self.chosen_namespace
+        elif self._used_namespace is None:
+            is_unset = self.finds_stack and self.api.namespace == _UNSET_NAMESPACE
+            self._used_namespace = self._stack_instead_of(_UNSET_NAMESPACE) if is_unset else self.api.namespace
+        return self._used_namespace
+
+    def _stack_instead_of(self, namespace: str) -> str:
+        stacks = self.whereabouts.stacks_instead_of(namespace)
+        if not stacks:
+            return namespace
+        if len(stacks) > 1:
+            raise click.UsageError(self.whereabouts.advise(namespace))
+        self.note(f"using your only stack, {stacks[0]}")
+        return stacks[0]
+
+    def run_in_stack(self, command: Callable[[], Any], *, only_reads: bool) -> Any:
+        """Run a command. If it fails in a namespace that is no stack, name the caller's stacks, or read the only one.
+
+        So a namespace from ``-n`` or from the context costs no request as long as it is right.
+        """
+        try:
+            return command()
+        except (ForbiddenError, NotFoundError) as error:
+            namespace = self._used_namespace
+            if namespace is None or not (stacks := self._stacks_after_failure(namespace)):
+                raise
+            # A write may be meant for the context's namespace, if that is a stack which the caller cannot see.
+            if self.chosen_namespace or len(stacks) > 1 or not only_reads:
+                msg = f"{self.whereabouts.advise(namespace)} ({error.message})"
+                raise type(error)(msg) from error
+        self._used_namespace = self._stack_instead_of(namespace)
+        return command()
+
+    def _stacks_after_failure(self, namespace: str) -> list[str]:
+        try:
+            return self.whereabouts.stacks_instead_of(namespace)
+        except CliError:
+            # The command's own error says more.
+            return []
 
     @property
     def root(self) -> str:
-        """The operator's namespace, for commands without --root-namespace."""
-        from lockflight.cli.options import ROOT
-
-        return ROOT
+        """The operator's namespace: from the option, else from the variable, else from the cluster."""
+        return self.chosen_root or self.whereabouts.root
 
     def note(self, text: str) -> None:
         """Print a note to standard error."""
@@ -101,7 +169,8 @@ def global_options(command: F, *, hidden: bool = False) -> F:
             "-o",
             "--output",
             type=click.Choice(["table", "json", "yaml", "csv"]),
-            help="Output format; csv is for lists. [default: table]",
+            metavar="FORMAT",
+            help="table (default), json, yaml, or csv for lists.",
             **_common("output", hidden=hidden),
         ),
         click.option(
@@ -111,7 +180,7 @@ def global_options(command: F, *, hidden: bool = False) -> F:
             "-n",
             "--namespace",
             metavar="NAMESPACE",
-            help="Namespace of the stack. [default: the context's namespace]",
+            help="Stack. [default: the context's, or your only one]",
             **_common("chosen_namespace", hidden=hidden),
         ),
         click.option(
@@ -120,7 +189,7 @@ def global_options(command: F, *, hidden: bool = False) -> F:
         click.option(
             "--kubeconfig",
             metavar="PATH",
-            help="Path of the kubeconfig. [default: $KUBECONFIG, ~/.kube/config]",
+            help="[default: $KUBECONFIG, ~/.kube/config]",
             **_common("kubeconfig", hidden=hidden),
         ),
     ):
@@ -139,16 +208,23 @@ def _common(field_name: str, *, hidden: bool) -> dict[str, Any]:
 
 
 def command_options(command: F) -> F:
-    """Add the global options to a command, without showing them in its help."""
+    """Add the global options to a command, without showing them in its help, and find its namespaces."""
 
     @wraps(command)
     def checked(*args: Any, **kwargs: Any) -> Any:
-        ctx = click.get_current_context()
-        if ctx.ensure_object(App).output == "csv" and ctx.invoked_subcommand is None:
+        ctx, name = click.get_current_context(), running_command()
+        app = ctx.ensure_object(App)
+        if app.output == "csv" and ctx.invoked_subcommand is None:
             from lockflight.cli.csv_output import check_is_list
 
-            check_is_list(running_command())
-        return command(*args, **kwargs)
+            check_is_list(name)
+        if "root" in kwargs and ctx.invoked_subcommand is None:
+            kwargs["root"] = app.root
+        app.finds_stack = name not in _WITHOUT_ONE_STACK and not kwargs.get("all_namespaces")
+        if not app.finds_stack:
+            return command(*args, **kwargs)
+        only_reads = bool({name, name.partition(" ")[0]} & _ONLY_READING)
+        return app.run_in_stack(partial(command, *args, **kwargs), only_reads=only_reads)
 
     return global_options(cast("F", checked), hidden=True)
 

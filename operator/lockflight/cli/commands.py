@@ -4,7 +4,6 @@ import copy
 import importlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from difflib import get_close_matches
 from typing import Any
 
 import click
@@ -31,10 +30,6 @@ EXIT_CODES = (
     (TIMED_OUT, "timed out"),
     (UNREACHABLE, "the API server cannot be reached"),
 )
-
-
-_FEW = 12
-"""An error message lists the commands of a group up to this number."""
 
 
 class GlobalOption(click.Option):
@@ -75,8 +70,23 @@ def check_repeated_options(ctx: click.Context, args: Sequence[str]) -> None:
             raise click.UsageError(msg, ctx)
 
 
+class _ChoiceInAnyCase(click.Choice[str]):
+    """Accepts ``passed`` for ``Passed``. Click's own setting for that would also show the choices in lower case."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        meant = [choice for choice in self.choices if str(choice).lower() == str(value).lower()]
+        return super().convert(meant[0] if len(meant) == 1 else value, param, ctx)
+
+
 class Command(click.Command):
     """A command whose usage line contains the required options."""
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        """Choices are accepted in upper and lower case."""
+        super().__init__(*args, **kwargs)
+        for parameter in self.params:
+            if type(parameter.type) is click.Choice and parameter.type.case_sensitive:
+                parameter.type = _ChoiceInAnyCase(parameter.type.choices)
 
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:
         """Arguments, required options, then the rest."""
@@ -90,19 +100,33 @@ class Command(click.Command):
         return [*arguments, *required, *([self.options_metavar] if self.options_metavar else [])]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Refuse repeated options, and suggest the option whose name begins like an unknown one."""
-        if not ctx.resilient_parsing:
-            check_repeated_options(ctx, args)
-        try:
+        """Refuse repeated options, and say what to type instead of an unknown option or an extra argument."""
+        if ctx.resilient_parsing:
             return super().parse_args(ctx, args)
-        except click.NoSuchOption as problem:
-            option = problem.option_name
-            names = [name for each in self.params for name in each.opts if name.startswith("--")]
-            similar = [name for name in names if name.startswith(option) or option.startswith(name)]
-            if not similar:
-                raise
-            msg = f"No such option {option!r}. Did you mean {' or '.join(similar)}?"
-            raise click.NoSuchOption(option, msg, ctx=ctx) from problem
+        check_repeated_options(ctx, args)
+        takes_extra, ctx.allow_extra_args = ctx.allow_extra_args, True
+        try:
+            extra = super().parse_args(ctx, list(args))
+        except click.NoSuchOption as error:
+            raise _with_advice(error, ctx) from None
+        if extra and not takes_extra:
+            msg = f"Got unexpected extra argument ({extra[0]}). {self.advise_on_extra(extra, args)}"
+            raise click.UsageError(msg.rstrip(), ctx)
+        return extra
+
+    def advise_on_extra(self, extra: Sequence[str], args: Sequence[str]) -> str:
+        """What to type instead of the ``extra`` words among ``args``; empty if nothing is known."""
+        from lockflight.cli.guide import advise_on_extra_argument
+
+        return advise_on_extra_argument(self, extra[0], args)
+
+
+def _with_advice(error: click.NoSuchOption, ctx: click.Context) -> click.NoSuchOption:
+    from lockflight.cli.guide import advise_on_option
+
+    option = error.option_name
+    advice = advise_on_option(ctx.command, option)
+    return click.NoSuchOption(option, f"No such option {option!r}. {advice}", ctx=ctx) if advice else error
 
 
 class Group(click.Group):
@@ -118,18 +142,22 @@ class Group(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Find the command. Raises click.UsageError that suggests similar commands or, in a small group, lists all."""
-        name, names = args[0], self.list_commands(ctx)
-        if name not in names and not name.startswith("-"):
-            msg = f"No such command {name!r}."
-            if name in self.renamed:
-                msg = f"{name!r} is now called {self.renamed[name]!r}: {ctx.command_path} {self.renamed[name]}"
-            elif similar := get_close_matches(name, names, n=2):
-                msg += f" Did you mean {' or '.join(map(repr, similar))}?"
-            elif len(names) <= _FEW:
-                msg += f" Choose one of: {', '.join(names)}."
+        """Find the command. Raises click.UsageError that says what to type instead of an unknown one."""
+        name = args[0]
+        if name in self.list_commands(ctx) or name.startswith("-"):
+            return super().resolve_command(ctx, args)
+        if name == "help" and not ctx.resilient_parsing:
+            if args[1:] and not args[1].startswith("-"):
+                return self.resolve_command(ctx, [*args[1:], "--help"])
+            click.echo(ctx.get_help())
+            ctx.exit()
+        if name in self.renamed:
+            msg = f"{name!r} is now called {self.renamed[name]!r}: {ctx.command_path} {self.renamed[name]}"
             raise click.UsageError(msg, ctx)
-        return super().resolve_command(ctx, args)
+        from lockflight.cli.guide import advise_on_command
+
+        msg = f"No such command {name!r}. {advise_on_command(ctx, args)}"
+        raise click.UsageError(msg.rstrip(), ctx)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the table of commands, each with its whole first sentence."""
@@ -144,13 +172,13 @@ class Group(click.Group):
             check_repeated_options(ctx, args)
         try:
             return super().parse_args(ctx, args)
-        except click.NoSuchOption as problem:
-            option = problem.option_name
+        except click.NoSuchOption as error:
+            option = error.option_name
             for name, command in self.commands.items():
                 if any(option in each.opts for each in command.params):
                     msg = f"{option} goes after the command: {ctx.command_path} {name} {option}"
-                    raise click.UsageError(msg, ctx) from problem
-            raise
+                    raise click.UsageError(msg, ctx) from error
+            raise _with_advice(error, ctx) from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,12 +194,12 @@ class LazyGroup(Group):
     """A group that imports a command only when it is called, so that a missing library breaks only that command."""
 
     def __init__(self, *args: Any, entries: Mapping[str, Entry], **kwargs: Any) -> None:
-        """``entries`` maps command names to commands, in the order of ``--help``."""
+        """``entries`` maps command names to commands."""
         super().__init__(*args, **kwargs)
         self.entries = entries
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """The names of all commands, in the order of ``--help``."""
+        """The names of all commands."""
         return list(self.entries)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:

@@ -45,7 +45,7 @@ UNIT_TESTS: Final = "unit-tests"
 STATIC_ANALYSIS: Final = "static-analysis"
 DEFAULT_TYPES: Final = {Format.TESTS: UNIT_TESTS, Format.SARIF: STATIC_ANALYSIS}
 
-_WORD = re.compile(r"(?P<type>[a-z0-9][-a-z0-9]*)=(?P<result>Passed|Failed)(?::(?P<url>.+))?")
+_WORD = re.compile(r"(?P<type>[a-z0-9][-a-z0-9]*)=(?P<result>(?i:Passed|Failed))(?::(?P<url>.+))?")
 _PATH = re.compile(r"(?:(?P<type>[a-z0-9][-a-z0-9]*)=)?(?P<path>[^\0]+)")
 
 ignore_option = click.option(
@@ -87,8 +87,8 @@ def parse_evidence(values: Sequence[str], leave_out: Sequence[str] = ()) -> list
     sources: dict[str, list[Source]] = {}
     try:
         for value in values:
-            if word := _WORD.fullmatch(value):
-                entries.append(ParsedEvidence(Evidence.model_validate(word.groupdict())))
+            if stated := _stated(value):
+                entries.append(ParsedEvidence(stated))
                 continue
             for kind, source in _sources(value, leave_out):
                 if kind not in sources:
@@ -99,6 +99,18 @@ def parse_evidence(values: Sequence[str], leave_out: Sequence[str] = ()) -> list
         raise click.BadParameter(str(error)) from error
     except ValidationError as error:
         raise click.BadParameter(first_problem(error)) from error
+
+
+def _stated(value: str) -> Evidence | None:
+    """The evidence for ``TYPE=Passed[:URL]`` or ``TYPE=Failed[:URL]``, in any case. Raises ValidationError."""
+    word = _WORD.fullmatch(value)
+    if word is None:
+        return None
+    result = word["result"].capitalize()
+    # A folder named "passed" is judged by the reports in it.
+    if word["result"] != result and Path(value.partition("=")[2][:255]).exists():
+        return None
+    return Evidence.model_validate(word.groupdict() | {"result": result})
 
 
 def _sources(value: str, leave_out: Sequence[str]) -> list[tuple[str, Source]]:
@@ -120,16 +132,11 @@ def _sources(value: str, leave_out: Sequence[str]) -> list[tuple[str, Source]]:
 class ReportsCommand(Command):
     """A command that takes reports. It explains what went wrong when the shell has expanded a glob."""
 
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Refuse extra arguments, because the reports among them would not be read."""
-        ctx.allow_extra_args = True
-        extra = super().parse_args(ctx, args)
-        if extra and not ctx.resilient_parsing:
-            msg = f"Got unexpected extra argument ({extra[0]})"
-            if any(Path(argument).suffix in (".xml", ".trx", ".sarif", ".json", ".jtl", ".csv") for argument in extra):
-                msg += ". Repeat the option for each report or, for a glob, put it in quotes."
-            raise click.UsageError(msg, ctx)
-        return extra
+    def advise_on_extra(self, extra: Sequence[str], args: Sequence[str]) -> str:
+        """Reports among the extra arguments would not be read."""
+        if any(Path(argument).suffix in (".xml", ".trx", ".sarif", ".json", ".jtl", ".csv") for argument in extra):
+            return "Repeat the option for each report or, for a glob, put it in quotes."
+        return super().advise_on_extra(extra, args)
 
 
 class EvidenceType(click.ParamType[ParsedEvidence]):

@@ -14,7 +14,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
 from lockflight.cli.commands import Command, Group
 from lockflight.cli.objects import create, edit, first_problem, list_all, parse
-from lockflight.cli.options import ROOT, complete_environments, complete_releases, parse_moment
+from lockflight.cli.options import complete_environments, complete_releases, parse_moment
 from lockflight.insight.views.wording import when
 from lockflight.operations.freezes import freeze_spec, hold_release, lift_freeze, trains_frozen_by, wall_clock
 
@@ -119,7 +119,8 @@ def _check_environments(app: App, names: Sequence[str]) -> None:
     """Raise UsageError for an environment that does not exist, because a typing error would freeze nothing."""
     if not names:
         return
-    existing = {e.metadata.name for e in list_all(app, Environment, None if app.namespace == ROOT else app.namespace)}
+    scope = None if app.namespace == app.root else app.namespace
+    existing = {e.metadata.name for e in list_all(app, Environment, scope)}
     unknown = [name for name in names if name not in existing]
     if unknown:
         allowed = ", ".join(sorted(existing)) or "none"

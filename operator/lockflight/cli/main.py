@@ -113,6 +113,12 @@ class _Root(LazyGroup):
         """Translate an old form first, except during shell completion."""
         return super().resolve_command(ctx, args if ctx.resilient_parsing else translate(ctx, args))
 
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the commands by who uses them."""
+        from lockflight.cli.guide import write_commands
+
+        write_commands(formatter)
+
 
 @click.group(cls=_Root, entries=ENTRIES, epilog=_EPILOG, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(package_name="lockflight", prog_name="lockflight")
@@ -120,7 +126,7 @@ class _Root(LazyGroup):
 def cli() -> None:
     """Promote releases through gated environments to production.
 
-    Every command uses your kubeconfig and your permissions.
+    Commands use your kubeconfig and your permissions. Each one has --help.
     """
 
 

@@ -3,6 +3,7 @@
 import sys
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
+from functools import partial
 from typing import Any, TypeVar
 
 import click
@@ -10,13 +11,14 @@ from click.shell_completion import CompletionItem
 
 from lockflight.api.common import Label, parse_duration
 from lockflight.api.kinds import CHANGE_REQUEST, ENVIRONMENT, PROMOTION, RELEASE, Kind
-from lockflight.cli.app import App
+from lockflight.cli.app import ROOT_VARIABLE, App
+from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.policy.calendar.times import YEARS
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 
-ROOT = "lockflight-system"
+ROOT = DEFAULT_ROOT
 """Default namespace of the operator."""
 Complete = Callable[[click.Context, click.Parameter, str], list[CompletionItem]]
 
@@ -154,9 +156,27 @@ yes_option = click.option("-y", "--yes", is_flag=True, help="Do not ask for conf
 selector_option = click.option(
     "-l", "--selector", metavar="SELECTOR", help="Label selector, as in kubectl: team=refunds,!old."
 )
-root_option = click.option(
-    "--root-namespace", "root", default=ROOT, show_default=True, help="Namespace of the operator."
+
+
+def _choose_root(ctx: click.Context, _: click.Parameter, value: str | None) -> str:
+    if value:
+        ctx.ensure_object(App).chosen_root = value
+    return value or ROOT
+
+
+_root_option = partial(
+    click.option,
+    "--root-namespace",
+    "root",
+    metavar="NAMESPACE",
+    envvar=ROOT_VARIABLE,
+    callback=_choose_root,
+    help=f"Namespace of the operator. [default: {ROOT}, unless the command finds another one in the cluster]",
 )
+root_option = _root_option()
+"""With ``command_options``, the default comes from the cluster. Commands without them ask no cluster."""
+unresolved_root_option = _root_option(expose_value=False)
+"""Only sets ``App.chosen_root``."""
 
 
 class DurationType(click.ParamType[timedelta]):

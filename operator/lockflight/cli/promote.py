@@ -14,7 +14,7 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, Group
 from lockflight.cli.objects import create, get, list_all, note_missing_operator, parse, wait_for
-from lockflight.cli.options import ROOT, environment_option, promotion_argument, release_argument, timeout_option
+from lockflight.cli.options import environment_option, promotion_argument, release_argument, timeout_option
 from lockflight.operations.dead_ends import DeadEnds
 from lockflight.operations.deployed import configuration_change
 from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, has_ended
@@ -100,7 +100,7 @@ def _repeat_if_changed(app: App, deployed: Promotion, change: str | None) -> str
 
 def _wait_until(app: App, name: str, timeout: timedelta, is_reached: Callable[[Phase], bool]) -> Promotion:
     reported: list[str] = []
-    dead_ends = DeadEnds(app, ROOT)
+    dead_ends = DeadEnds(app, app.root)
 
     def look() -> Promotion | None:
         promotion = get(app, Promotion, name)
@@ -163,7 +163,7 @@ def abort(app: App, promotion: str) -> None:
         rollback = f"rollback {promoted_application(current)} --env {current.spec.environment_ref.name}"
         output.note(f"the release stays deployed: to undo that, run {app.command(rollback)}")
     output.note(f"to see how the operator ends it: {app.command(f'why {promotion}')}")
-    note_missing_operator(app, ROOT)
+    note_missing_operator(app, app.root)
 
 
 MOST = 5

@@ -19,7 +19,7 @@ from lockflight.cli.evidence import ParsedEvidence, ReportsCommand, ignore_optio
 from lockflight.cli.manifests.components import build_components, manifests_options, registry_for
 from lockflight.cli.objects import create as make
 from lockflight.cli.objects import first_problem, get, list_all, missing_operator, wait_for
-from lockflight.cli.options import ROOT, timeout_option
+from lockflight.cli.options import timeout_option
 from lockflight.cli.promote import describe_result
 from lockflight.cli.releasespec import (
     Origin,
@@ -344,7 +344,7 @@ def _warn(app: App, name: str) -> None:
             state[0] = f"release {name} is not resolved yet: {ready.message}; the operator tries again"
         return release if find(release.status.conditions, reasons.PROMOTABLE) else None
 
-    if missing_operator(app, ROOT) is None:
+    if missing_operator(app, app.root) is None:
         try:
             _print_warnings(wait_for(app, _LOOKED_AT_WITHIN, look, lambda: ""))
         except TimedOutError:
@@ -384,7 +384,7 @@ def _wait(app: App, name: str, environment: str | None, timeout: timedelta) -> N
     last_message = [f"release {name} is not {state} yet"]
     reported: list[bool] = []
     noted: list[str] = []
-    dead_ends = DeadEnds(app, ROOT)
+    dead_ends = DeadEnds(app, app.root)
 
     def look() -> Release | None:
         release = get(app, Release, name)

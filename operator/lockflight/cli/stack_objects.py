@@ -14,7 +14,6 @@ from lockflight.cli.app import App
 from lockflight.cli.client import Api
 from lockflight.cli.commands import CliError, NotFoundError, UnreachableError
 from lockflight.cli.objects import list_all
-from lockflight.cli.options import ROOT
 from lockflight.insight.stack_objects import Reader, StackObjects
 from lockflight.operations import stacks
 from lockflight.operations.stacks import calendars_of_production as calendars_of_production
@@ -27,8 +26,9 @@ from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 
 
-def zone_of_stack(app: App, root: str = ROOT) -> ZoneInfo | None:
+def zone_of_stack(app: App, root: str | None = None) -> ZoneInfo | None:
     """The time zone of the calendar that production follows; None if there is none, or if it cannot be read."""
+    root = root or app.root
     rules: list[AnyObject] = []
     for model, namespace in product((Environment, ReleaseCalendar), dict.fromkeys((app.namespace, root))):
         with suppress(CliError):

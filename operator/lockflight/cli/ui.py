@@ -16,17 +16,17 @@ import click
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
 from lockflight.cli.commands import CliError, Command
-from lockflight.cli.options import root_option
+from lockflight.cli.options import unresolved_root_option
 from lockflight.ports.errors import PortError
 
 
 @click.command(cls=Command)
 @click.option("--port", type=click.IntRange(0, 65535), default=0, help="Port on 127.0.0.1. [default: any free port]")
 @click.option("--no-browser", is_flag=True, help="Only print the address.")
-@root_option
+@unresolved_root_option
 @command_options
 @pass_app
-def ui(app: App, *, port: int, no_browser: bool, root: str) -> None:
+def ui(app: App, *, port: int, no_browser: bool) -> None:
     """Open the web pages in a browser: board, approvals, and sign-offs.
 
     Shows all stacks that you may read. Name a stack with -n if your rights there are not from its chart. The pages
@@ -61,7 +61,7 @@ def ui(app: App, *, port: int, no_browser: bool, root: str) -> None:
                 run(
                     access,
                     namespaces=[namespace],
-                    root=root,
+                    root=app.chosen_root,
                     port=port,
                     zone=ZoneInfo(local_zone_name() or "UTC"),
                     opened=opened,

@@ -2,7 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
+from itertools import product
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -23,7 +24,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command, ForbiddenError, NotFoundError
 from lockflight.cli.objects import get, list_all, note_missing_operator
 from lockflight.cli.options import change_argument, complete_releases, promotion_or_release_argument, root_option
-from lockflight.cli.stack_objects import zone_of_stack
+from lockflight.cli.stack_objects import readable_objects, zone_of_stack
 from lockflight.insight.views import change as change_view
 from lockflight.insight.views import measurements
 from lockflight.insight.views import promotion as promotion_view
@@ -47,17 +48,64 @@ def board(app: App, *, all_namespaces: bool, by_cluster: bool, root: str) -> Non
     """Show what runs where, and what each open promotion is waiting for.
 
     An arrow marks a version that is being promoted, a question mark one that awaits sign-off. A rejected or failed
-    version is shown until another one is promoted.
+    version is shown until another one is promoted. If neither -n nor your context names a stack, shows all of yours.
     """
     _show_stacks(app, root, all_namespaces=all_namespaces, by_cluster=by_cluster)
 
 
+@dataclass(slots=True)
+class _Contents:
+    """What the board is made of, from one or several namespaces. None stands for all."""
+
+    namespaces: Sequence[str | None]
+    environments: list[Environment] = field(default_factory=list)
+    releases: list[Release] = field(default_factory=list)
+    promotions: list[Promotion] = field(default_factory=list)
+
+    @property
+    def objects(self) -> list[Living]:
+        return [*self.environments, *self.releases, *self.promotions]
+
+
+def _read(app: App, namespaces: Sequence[str | None]) -> _Contents:
+    contents = _Contents(namespaces)
+    for namespace in namespaces:
+        contents.environments += list_all(app, Environment, namespace)
+        contents.releases += list_all(app, Release, namespace)
+        contents.promotions += list_all(app, Promotion, namespace)
+    return contents
+
+
+def _read_board(app: App, namespace: str | None) -> _Contents:
+    """The namespace, or all for None. If that shows nothing, and was not chosen with ``-n``: the caller's stacks."""
+    if namespace is not None and app.chosen_namespace:
+        return _read(app, [app.namespace])
+    try:
+        contents = _read(app, [namespace])
+    except ForbiddenError:
+        if not (own_stacks := _readable_stacks(app, namespace)):
+            raise
+    else:
+        if namespace is None or contents.objects or not (own_stacks := _readable_stacks(app, namespace)):
+            return contents
+    return _read(app, own_stacks)
+
+
+def _readable_stacks(app: App, instead_of: str | None) -> Sequence[str | None]:
+    whereabouts = app.whereabouts
+    names = whereabouts.stacks if instead_of is None else whereabouts.stacks_instead_of(instead_of)
+    if instead_of is not None and names and whereabouts.sees_all:
+        return [None]
+    return [name for name in names if whereabouts.may_read(name)]
+
+
 def _show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool = False) -> None:
-    namespace = None if all_namespaces else app.namespace
-    environments, releases = list_all(app, Environment, namespace), list_all(app, Release, namespace)
-    promotions = list_all(app, Promotion, namespace)
-    listed = stacks(environments, releases, promotions)
-    unreadable = _unreadable(app, namespace, root, [*environments, *releases, *promotions])
+    namespace = None if all_namespaces else app.chosen_namespace or app.api.namespace
+    contents = _read_board(app, namespace)
+    environments = contents.environments
+    listed = stacks(environments, contents.releases, contents.promotions)
+    unreadable = _unreadable(app, contents.namespaces, root, contents.objects)
+    is_one_stack = namespace is not None and contents.namespaces == [namespace]
     for message in archive_problems(environments):
         output.note(f"warning: {output.one_line(message)}")
     if app.output == "csv":
@@ -72,9 +120,7 @@ def _show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool 
     for *_, problem in unreadable:
         output.line(f"Unreadable: {problem}")
     if not listed and not unreadable:
-        output.note(
-            "no environments in this namespace: choose a stack with -n or -A, or create one: lockflight stack init NAME"
-        )
+        output.note(_advise_on_empty_board(app, namespace))
     if by_cluster and listed:
         output.show_table(output.table(_CLUSTER_HEADERS, _cluster_rows(listed)))
         note_missing_operator(app, root)
@@ -82,10 +128,16 @@ def _show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool 
     for index, stack in enumerate(listed):
         if index:
             click.echo()
-        if all_namespaces:
+        if not is_one_stack:
             output.heading(stack.name)
         _show_board(app, stack)
     note_missing_operator(app, root)
+
+
+def _advise_on_empty_board(app: App, namespace: str | None) -> str:
+    if namespace is not None and app.whereabouts.stacks_instead_of(namespace):
+        return app.whereabouts.advise(namespace)
+    return "no environments in this namespace: choose a stack with -n or -A, or create one: lockflight stack init NAME"
 
 
 @click.command(cls=Command)
@@ -112,12 +164,12 @@ _CLUSTER_HEADERS = ("cluster", "stack", "environment", "application", "release")
 _UNREADABLE_HEADERS = ("kind", "namespace", "name", "problem")
 
 
-def _unreadable(app: App, namespace: str | None, root: str, objects: list[Living]) -> list[tuple[str, ...]]:
+def _unreadable(app: App, namespaces: Sequence[str | None], root: str, objects: list[Living]) -> list[tuple[str, ...]]:
     """What this program or the operator cannot read in the stacks, or among the rules for all stacks."""
     places: list[tuple[Any, str | None]] = [
-        (model, namespace) for model in (ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange)
+        *product((ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange), namespaces)
     ]
-    if namespace not in (None, root):
+    if not {None, root} & set(namespaces):
         places += [(model, root) for model in (Environment, FreezeWindow, ReleaseCalendar)]
     for model, place in places:
         with suppress(ForbiddenError):
@@ -173,7 +225,7 @@ def _show_board(app: App, stack: Stack) -> None:
             for m in listed
         ]
         output.show_table(output.brief_table(["promotion", "environment", "phase", "age", "why"], lines))
-        output.note(f"for details and next steps: {app.command('why PROMOTION')}")
+        output.note(f"for details and next steps: {app.command_in(stack.name, 'why PROMOTION')}")
 
 
 _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
@@ -202,11 +254,14 @@ def why(app: App, promotion: str, root: str, *, everything: bool) -> None:
 def _explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
     try:
         current = get(app, Promotion, name)
-    except NotFoundError:
-        if not any(release.metadata.name == name for release in list_all(app, Release, app.namespace)):
-            raise
-        _explain_release(app, name, root, everything=everything)
-        return
+    except NotFoundError as error:
+        if any(release.metadata.name == name for release in list_all(app, Release, app.namespace)):
+            _explain_release(app, name, root, everything=everything)
+            return
+        if any(change.metadata.name == name for change in readable_objects(app, ChangeRequest, app.namespace)):
+            msg = f"{name} is a change: to see who still has to approve it, run {app.command(f'diff {name}')}"
+            raise NotFoundError(msg) from error
+        raise
     if app.as_data:
         output.show_data(app, promotion_view.dump(current))
     else:

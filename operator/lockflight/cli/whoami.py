@@ -25,7 +25,7 @@ from lockflight.policy.terms.persons import Identity, persons_of
 def whoami(app: App, *, names: Sequence[str], root: str) -> None:
     """Show how your name is understood, and what you may decide.
 
-    Shows the stack that -n names, or else every stack that you may list. With NAME, shows instead how these user names
+    Shows the stack that -n names, or else all of your stacks. With NAME, shows instead how these user names
     or Git authors are understood, such as 'Sam <sam@bank.example>', and whether they count as you.
     """
     stacks = _environments_by_stack(app, root)
@@ -70,7 +70,9 @@ def _environments_by_stack(app: App, root: str) -> Mapping[str, Sequence[Environ
             for environment in list_all(app, Environment, None):
                 stacks[environment.metadata.namespace].append(environment)
             return dict(stacks)
-    for namespace in {app.namespace, root}:
+    own_stacks = [] if app.chosen_namespace else app.whereabouts.stacks
+    named = [] if own_stacks and app.whereabouts.stacks_instead_of(app.namespace) else [app.namespace]
+    for namespace in {*named, *own_stacks, root}:
         stacks[namespace] = []
         with suppress(ForbiddenError):
             stacks[namespace] += list_all(app, Environment, namespace)

@@ -16,7 +16,7 @@ from lockflight.adapters.api_client import KubeClient, api_client
 from lockflight.adapters.kubeconfig_files import KubeconfigFileError, load_kubeconfig
 from lockflight.adapters.login_plugin import log_in
 from lockflight.ports.errors import PortError, RefusedError
-from lockflight.web.discovery import own_stacks, sees_any_stack
+from lockflight.web.discovery import root_and_own_stacks, sees_any_stack
 from lockflight.web.entrance import LocalEntrance
 from lockflight.web.objects import Objects
 from lockflight.web.pages import load
@@ -104,17 +104,21 @@ async def run(
     access: Access,
     *,
     namespaces: Sequence[str],
-    root: str,
+    root: str | None,
     port: int,
     zone: ZoneInfo,
     opened: Callable[[str], None],
     now: Callable[[], datetime] = lambda: datetime.now(UTC),
 ) -> None:
-    """Serve the pages until canceled. ``opened`` gets the address. Raises PortError, and OSError for a port in use."""
+    """Serve the pages until canceled. ``opened`` gets the address. Raises PortError, and OSError for a port in use.
+
+    Without ``root``, the operator's namespace is found in the cluster.
+    """
     client, objects = await connect(access, now), Objects()
     try:
         person = Person(client, "", (), now)
-        namespaces = [*namespaces, *await own_stacks(person, root)]
+        root, stacks = await root_and_own_stacks(person, root)
+        namespaces = [*namespaces, *stacks]
         reading = Reading(client, objects, [*namespaces, root])
         # The browser's first page needs all of this, and the API server takes its time.
         readable, *_ = await asyncio.gather(

@@ -38,7 +38,7 @@ def test_the_list_of_commands_shows_their_first_line(name: str) -> None:
 def test_help_lists_every_command_and_exit_code() -> None:
     shown = run(FakeApi(), "--help").output
     for name in ENTRIES:
-        assert re.search(rf"^  {name}\s", shown, re.MULTILINE)
+        assert re.search(rf"^  ([a-z-]+, )*{name}[, ]", shown, re.MULTILINE)
     flat = " ".join(shown.split())
     for code, text in EXIT_CODES:
         assert f"{code} {text}" in flat

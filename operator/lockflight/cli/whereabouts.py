@@ -1,0 +1,81 @@
+"""Finds the operator's namespace and the caller's stacks, and the stack of a command that is given none."""
+
+from contextlib import suppress
+from difflib import get_close_matches
+from functools import cached_property
+from typing import Final
+
+from lockflight.api.kinds import ENVIRONMENT
+from lockflight.cli.client import Api
+from lockflight.cli.commands import CliError, ForbiddenError, UnreachableError
+from lockflight.operations.discovery import DEFAULT_ROOT, RulesReview, has_rights, root_in, stacks_in
+
+MAX_NAMED: Final = 8
+"""How many stacks a message names."""
+
+
+class Whereabouts:
+    """Asks the API server only when needed, and for nothing twice. Everything may raise UnreachableError."""
+
+    def __init__(self, api: Api, chosen_root: str | None) -> None:
+        """``chosen_root`` is the operator's namespace, if the caller has named it."""
+        self._api, self._chosen_root = api, chosen_root
+        self._reviews: dict[str, RulesReview] = {}
+        self._environments: dict[str | None, set[str] | None] = {}
+
+    @property
+    def root(self) -> str:
+        """The operator's namespace."""
+        return self._chosen_root or root_in(self._review(DEFAULT_ROOT))
+
+    @cached_property
+    def stacks(self) -> list[str]:
+        """The stacks whose chart names the caller, and all others if the caller may read all of them."""
+        return sorted({*stacks_in(self._review(self.root)), *(self._with_environments(None) or ())} - {self.root})
+
+    @property
+    def sees_all(self) -> bool:
+        """Whether the caller may read all stacks."""
+        return self._with_environments(None) is not None
+
+    def may_read(self, namespace: str) -> bool:
+        """Whether the caller can see if the namespace is a stack."""
+        return self._with_environments(namespace) is not None
+
+    def stacks_instead_of(self, namespace: str) -> list[str]:
+        """The caller's stacks; none if the caller may well mean ``namespace``."""
+        if self._with_environments(namespace) or namespace == self.root:
+            return []
+        # For example, a pipeline that may create releases, but read no environment.
+        if not self.may_read(namespace) and has_rights(self._review(namespace)):
+            return []
+        return [] if namespace in self.stacks else self.stacks
+
+    def advise(self, namespace: str) -> str:
+        """Say that ``namespace`` is none of the caller's stacks, and name these, the most similar one first."""
+        problem = f"namespace {namespace} is not one of your stacks"
+        if len(self.stacks) == 1:
+            return f"{problem}: use -n {self.stacks[0]}"
+        similar = get_close_matches(namespace, self.stacks, n=MAX_NAMED)
+        names = list(dict.fromkeys((*similar, *self.stacks)))
+        more = f", and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+        return f"{problem}: choose one with -n: {', '.join(names[:MAX_NAMED])}{more}"
+
+    def _review(self, namespace: str) -> RulesReview:
+        if namespace not in self._reviews:
+            try:
+                self._reviews[namespace] = self._api.own_rules(namespace)
+            except UnreachableError:
+                raise
+            except CliError:
+                self._reviews[namespace] = {}
+        return self._reviews[namespace]
+
+    def _with_environments(self, namespace: str | None) -> set[str] | None:
+        """The namespaces that have environments, of one or of all; None if the caller may not list them."""
+        if namespace not in self._environments:
+            found = None
+            with suppress(ForbiddenError):
+                found = {item["metadata"]["namespace"] for item in self._api.list(ENVIRONMENT, namespace)}
+            self._environments[namespace] = found
+        return self._environments[namespace]
