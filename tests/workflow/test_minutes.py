@@ -18,7 +18,7 @@ async def test_minutes_include_decisions_on_rules_and_standard_changes() -> None
     day = f"{bank.clock.now():%Y-%m-%d}"
     await bank.approve_rules()
     found = bank.read("cab", "minutes", "--meeting", day).stdout
-    assert "| carl | yes | yes |" in found
+    assert "| carl | cab | " in found.partition("## Decided on this day")[2]
     for rule in ("StandardChange lockflight-system/patch-upgrade", "ReleaseCalendar lockflight-system/four-weekly"):
         (row,) = [line for line in found.splitlines() if line.startswith(f"| {rule} |")]
         assert re.search(r"\| version 1 \| Approved by carl \(cab\) at \d\d:\d\d; Approved by cora ", row)
@@ -78,7 +78,7 @@ async def test_minutes_list_the_reviews_of_the_day() -> None:
     await bank.settle()
     await bank.until("2026-12-15", 15)
     found = bank.read("cab", "minutes", "--meeting", "2026-12-08").stdout
-    assert "| rhea | yes | yes |" in found
+    assert "| rhea | cab | 0 | 1 |" in found
     assert (
         "| unauthorized-production-payments | payments in production was changed without permission | Successful |"
         in found

@@ -53,7 +53,7 @@ async def test_the_bank_example_plays_a_quarter() -> None:
         bank.decide("ChangeRequest", "payments", name, *BOARD)
     await bank.settle()
     minutes = bank.read("cab", "minutes", "--absent", "chris").stdout
-    assert "| carl | yes | yes |" in minutes
+    assert "| carl | cab | " in minutes
     assert "| chg-lending | lending-1.9.0 to production |" in minutes
     assert rows(bank.read("train", "-o", "json"))["payments"]["standing"] == "Ready"
     await bank.until("2027-01-07", 11)

@@ -7,7 +7,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.insight.views.drift import drift_in
-from lockflight.policy.approvals.conditions import CONDITION
+from lockflight.policy.approvals.conditions import CONDITION, REMARK
 from lockflight.policy.changes.unauthorized import record_name
 
 Choice = Literal["Approved", "Rejected", "Withdrawn", "Deferred"]
@@ -16,7 +16,10 @@ DEFERRED: Final = "Deferred"
 
 def comment_with_condition(condition: str | None, comment: str | None) -> str | None:
     """The comment of an approval, which begins with the condition if there is one."""
-    return "; ".join(filter(None, [f"{CONDITION}{condition}" if condition else None, comment])) or None
+    if not condition:
+        return comment or None
+    # Nothing in the condition may end it early.
+    return REMARK.join(filter(None, [CONDITION + condition.replace(REMARK, REMARK.lower()), comment]))
 
 
 def decision_fields(

@@ -129,7 +129,7 @@ def test_conditions_are_confirmed_in_their_role() -> None:
 def test_minutes_have_attendance_conditions_and_deferred_items() -> None:
     bound = decided("chg-1", comment="Condition: only after the backup")
     found = run(api(bound, change("chg-2")), "cab", "minutes", "--present", "dora", "--absent", "bob").stdout
-    for row in ("| alice | yes | yes |", "| dora | yes | no |", "| bob | no | no |"):
+    for row in ("| alice | cab | 1 | 0 |", "| dora | yes |", "| bob | no |"):
         assert row in found
     assert "| chg-1 | only after the backup | alice |" in found
     assert "| chg-2 | Payments 2.4.0 |" in found

@@ -67,7 +67,7 @@ async def test_a_deferred_change_is_discussed_by_the_others_and_at_the_next_meet
 
 async def test_an_approval_can_have_a_condition(api: KubeApi, opened: Open) -> None:
     await decide(await opened("alice"), CHANGE, "cab", "Approved", PLAN, 2, condition="after the backup", comment="ok")
-    assert entries(api)[0]["comment"] == "Condition: after the backup; ok"
+    assert entries(api)[0]["comment"] == "Condition: after the backup; Comment: ok"
 
 
 async def test_only_those_with_its_role_are_offered_to_confirm_a_condition(api: KubeApi, opened: Open) -> None:

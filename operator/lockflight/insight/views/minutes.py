@@ -1,5 +1,6 @@
-"""The minutes of a meeting of the change advisory board (CAB): attendance, decisions, conditions, deferred items."""
+"""The minutes of a meeting of the change advisory board (CAB): who decided, decisions, conditions, deferred items."""
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -11,10 +12,11 @@ from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, find
 from lockflight.api.reasons import STALLED
 from lockflight.insight.documents.coverage import covered_table
-from lockflight.insight.documents.model import Document, document, section, table
+from lockflight.insight.documents.model import Document, Section, document, section, table
 from lockflight.insight.population import decider
+from lockflight.insight.ratifications import decision_words, describe_decision
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
-from lockflight.policy.approvals.conditions import condition_of
+from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.changes.lifecycle import roles_required
 
 _STATES: Final = {
@@ -36,6 +38,8 @@ class Decision:
     subject: ChangeRequest | Rule
     entry: Approval
     at: datetime
+    word: str = ""
+    """What it is called, if that is not its choice, such as Ratified."""
 
     @property
     def name(self) -> str:
@@ -52,12 +56,12 @@ class Decision:
 
 def decisions(items: Agenda) -> list[Decision]:
     """What was decided on the day, about changes and rules, the earliest first."""
-    recorded = [
-        Decision(subject, subject.status.approvals[seen.index], seen.at)
-        for subject in (*items.all_changes, *items.all_rules)
-        for seen in subject.status.observed
-        if seen.index < len(subject.status.approvals) and _on(seen.at, items.zone) == items.day
-    ]
+    recorded: list[Decision] = []
+    for subject in (*items.all_changes, *items.all_rules):
+        entries = subject.status.approvals
+        seen = [e for e in subject.status.observed if e.index < len(entries) and _on(e.at, items.zone) == items.day]
+        words = decision_words(subject) if seen and isinstance(subject, ChangeRequest) else [e.choice for e in entries]
+        recorded += (Decision(subject, entries[each.index], each.at, words[each.index]) for each in seen)
     return sorted(recorded, key=lambda decision: decision.at)
 
 
@@ -118,33 +122,33 @@ def _on(instant: datetime, zone: ZoneInfo) -> date:
 
 def conditions(decided: Iterable[Decision]) -> list[tuple[str, str, str]]:
     """Change, condition, and who set it."""
-    return [(d.name, text, d.entry.by or "?") for d in decided if (text := condition_of(d.entry))]
+    return [(d.name, text, _person(d.entry)) for d in decided if (text := condition_of(d.entry))]
 
 
 def dump_decision(decision: Decision) -> dict[str, object]:
     """A decision as data for programs."""
     meta, is_change = decision.subject.metadata, isinstance(decision.subject, ChangeRequest)
     subject = {"change": meta.name} if is_change else {"rule": f"{decision.subject.kind}/{meta.name}"}
-    return {"namespace": meta.namespace, **subject, "at": f"{decision.at:%Y-%m-%dT%H:%M:%SZ}", **decision.entry.dump()}
+    entry = decision.entry
+    parts = {"called": decision.word or entry.choice, "condition": condition_of(entry), "remark": remark_of(entry)}
+    known = {name: text for name, text in parts.items() if text}
+    return {"namespace": meta.namespace, **subject, "at": f"{decision.at:%Y-%m-%dT%H:%M:%SZ}", **entry.dump(), **known}
 
 
 def minutes_document(
     items: Agenda, now: datetime, stacks: str, present: Sequence[str] = (), absent: Sequence[str] = ()
 ) -> Document:
-    """The minutes: attendance, decisions, conditions, and deferred items."""
+    """The minutes: who decided, decisions, conditions, and deferred items. Attendance is only what is given."""
     zone, recorded = items.zone, decisions(items)
     reviewed = reviews(items)
-    decided = dict.fromkeys([*(d.entry.by or "?" for d in recorded), *(r.entry.by or "?" for r in reviewed)])
-    people = dict.fromkeys([*present, *decided])
-    attendance = [(name, "yes", "yes" if name in decided else "no") for name in people]
-    attendance += [(name, "no", "no") for name in absent]
+    attendance = [*((name, "yes") for name in present), *((name, "no") for name in absent)]
     by_subject: dict[str, list[Decision]] = {}
     for decision in recorded:
         by_subject.setdefault(decision.subject.metadata.uid, []).append(decision)
     rows = [_decided_row(decisions_on_it, zone) for decisions_on_it in by_subject.values()]
     headers = ("Change or rule", "Title", "Decisions", "Plan", "State now", "Approvals")
     # In a table of their own, so that no comment can look like a decision.
-    comments = [(d.name, d.at, d.entry.choice, d.entry.by, d.entry.comment) for d in recorded if d.entry.comment]
+    comments = [(d.name, d.at, d.word, d.entry.by, remark) for d in recorded if (remark := remark_of(d.entry))]
     deferred_rows = [
         (
             c.metadata.name,
@@ -158,7 +162,8 @@ def minutes_document(
     return document(
         f"Change advisory board: minutes of {items.day:%Y-%m-%d}",
         f"{stacks}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
-        section("Attendance", table(("Name", "Present", "Decided"), attendance, "Nobody is recorded.")),
+        *([section("Attendance", table(("Name", "Present"), attendance, ""))] if attendance else []),
+        _deciders(recorded, reviewed),
         section(
             "Decisions",
             table(headers, rows, "No decisions were recorded on this day."),
@@ -199,6 +204,20 @@ def minutes_document(
     )
 
 
+def _deciders(recorded: Iterable[Decision], reviewed: Iterable[Reviewed]) -> Section:
+    """Whoever decided may have done so at night, or in a ticket: that does not say who was at a meeting."""
+    counts = Counter((_person(each.entry), each.entry.role) for each in recorded)
+    reviews_by = Counter((each.entry.by or "?", each.entry.role) for each in reviewed)
+    rows = [(*person, counts[person], reviews_by[person]) for person in dict.fromkeys((*counts, *reviews_by))]
+    return section("Decided on this day", table(("Name", "Role", "Decisions", "Reviews"), rows, "Nobody has decided."))
+
+
+def _person(entry: Approval) -> str:
+    if entry.on_behalf_of is None:
+        return entry.by or "?"
+    return f"{entry.on_behalf_of}, in the ticket" if entry.ticket else f"{entry.by or '?'} for {entry.on_behalf_of}"
+
+
 def _decided_row(recorded: Sequence[Decision], zone: ZoneInfo) -> tuple[object, ...]:
     """One change or rule, with all decisions of the day. Each names its plan or version if they differ."""
     last = recorded[-1]
@@ -211,7 +230,8 @@ def _decided_row(recorded: Sequence[Decision], zone: ZoneInfo) -> tuple[object, 
         notes += ["relayed from the ticket"] if entry.ticket else []
         notes += [f"version {entry.generation}", entry.plan_digest] if differs else []
         about = ", ".join(filter(None, notes))
-        return f"{entry.choice} by {entry.by or '?'} ({about}) at {decision.at.astimezone(zone):%H:%M}"
+        what = describe_decision(decision.word, f"{entry.by or '?'} ({about})")
+        return f"{what} at {decision.at.astimezone(zone):%H:%M}"
 
     decided = "; ".join(map(describe, recorded))
     return last.name, last.title, decided, plans, _phase(last.subject), last.subject.status.approvals_summary

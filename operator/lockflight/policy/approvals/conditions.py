@@ -10,13 +10,24 @@ from lockflight.api.common import ChangeType
 
 CONDITION: Final = "Condition: "
 """Begins the comment of an approval with a condition."""
+REMARK: Final = "; Comment: "
+"""Ends the condition, if a comment follows it."""
 
 
 def condition_of(entry: Approval) -> str | None:
     """The condition in the comment of an approval, in any case and spacing; None if there is none."""
     label, _, text = (entry.comment or "").partition(":")
     has_condition = entry.decision == "Approved" and label.strip().lower() == "condition"
-    return text.strip() or None if has_condition else None
+    if not has_condition:
+        return None
+    return text.partition(REMARK)[0].strip() or text.strip() or None
+
+
+def remark_of(entry: Approval) -> str | None:
+    """The comment of a decision without its condition."""
+    if condition_of(entry) is None:
+        return entry.comment
+    return (entry.comment or "").partition(REMARK)[2] or None
 
 
 def is_enforced_when_seen(change: ChangeRequest, entry: Approval) -> bool:
