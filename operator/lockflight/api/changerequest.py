@@ -53,6 +53,7 @@ from lockflight.api.common import (
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
 from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, ReplacedFailure
+from lockflight.api.history import ChangeHistory, ChangeTrain
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.removals import Removals
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
@@ -669,6 +670,8 @@ class ChangeRequestStatus(Schema):
         description="In phase Closed: the outcome of the review. Never Successful if the release failed, did not stay, "
         "or has no result of its watch period.",
     )
+    history: ChangeHistory | None = None
+    train: ChangeTrain | None = None
 
 
 class ChangeRequest(Restorable):

@@ -32,6 +32,7 @@ from lockflight.cli.options import (
 from lockflight.cli.stack_objects import zone_of_stack
 from lockflight.insight.decisions import drift_of_record, review_fields
 from lockflight.insight.views.drift import drift_lines
+from lockflight.policy.changes.story import story_of
 
 
 @click.command(cls=Command)
@@ -119,6 +120,8 @@ def _show(change: ChangeRequest, zone: ZoneInfo | None) -> None:
     output.heading(f"{change.metadata.name}: {spec.title}")
     if spec.incident:
         output.line(f"incident {spec.incident.id}, {spec.incident.severity}", 2)
+    for text in story_of(change).warnings(zone):
+        output.line(text, 2)
     for use in status.used_by:
         output.line(
             f"{use.environment}: {'finished' if use.finished else 'not finished'}, {output.when(use.at, zone)}", 2

@@ -1,16 +1,19 @@
 """What people read in a ticket: its fields, the plan, and the change record."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from hashlib import sha256
 from typing import Final
 
 from lockflight.api.changerequest import ChangePlan, ChangeRequest
 from lockflight.api.common import ChangeType
+from lockflight.api.history import EventType
 from lockflight.insight.documents.change import change_record
 from lockflight.insight.documents.model import Material
 from lockflight.insight.views import change as view
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.removals import data_losses, removal_notes
+from lockflight.policy.changes.story import describe_strategy, story_of
 from lockflight.policy.plans.whole_difference import WholeChange
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.tickets import Attachment, Draft
@@ -18,12 +21,17 @@ from lockflight.writers import html
 
 MAX_LINE: Final = 600
 """In the description, which ServiceNow limits to 4,000 characters. The attachment has everything."""
+HISTORY: Final = "history-"
+"""Begins the names under which a ticket was told the history."""
+_MAX_CONCERNS: Final = 4
+_MAX_COMMENT: Final = 160
 
 
 def draft(change: ChangeRequest, key: str) -> Draft:
     """The fields of the ticket for the current plan."""
     spec, risk = change.spec, change.status.risk
-    lines = (line if len(line) <= MAX_LINE else f"{line[:MAX_LINE]}…" for line in _facts(change))
+    history = story_of(change).shortened(_MAX_CONCERNS, _MAX_COMMENT)
+    lines = (line if len(line) <= MAX_LINE else f"{line[:MAX_LINE]}…" for line in _facts(change, history))
     return Draft(
         key=key,
         type=spec.type,
@@ -40,7 +48,8 @@ def draft(change: ChangeRequest, key: str) -> Draft:
 
 def plan_attachment(change: ChangeRequest, key: str) -> Attachment:
     """All that an approval is about, with the whole difference."""
-    lines = [change.spec.title, "", *_facts(change), "", f"Reason: {change.spec.reason}", "", *_rollback_plan(change)]
+    facts = _facts(change, story_of(change).warnings())
+    lines = [change.spec.title, "", *facts, "", f"Reason: {change.spec.reason}", "", *_rollback_plan(change)]
     for plan in change.status.plans:
         lines += ["", plan_line(plan.environment, plan.digest), f"Difference in {plan.environment}", *_difference(plan)]
     return Attachment(plan_name(key), "text/plain", "\n".join([*lines, ""]).encode(errors="replace"))
@@ -51,6 +60,20 @@ def takeover_comment(change: ChangeRequest, key: str) -> str:
     return (
         f"This ticket now stands for a plan. Only approvals given from now on count.\n{draft(change, key).description}"
     )
+
+
+def history_name(change: ChangeRequest) -> str | None:
+    """Changes with each new event, except for the rejection that ends the change. None if there is none."""
+    concerns = story_of(change).concerns
+    events = [each.event for each in concerns if not (each.is_own and each.event.type is EventType.REJECTED)]
+    text = repr([(event.type.value, event.change, event.promotion, event.by, event.comment) for event in events])
+    return HISTORY + sha256(text.encode(errors="replace")).hexdigest()[:12] if events else None
+
+
+def history_comment(change: ChangeRequest) -> str:
+    """For what happens after the ticket was opened. Its fields and its attachment stay as people may have read them."""
+    lines = story_of(change).shortened(2 * _MAX_CONCERNS, _MAX_COMMENT)
+    return "\n".join(("Before you decide: this is what has happened so far. The plan is the same.", *lines))
 
 
 def record_attachment(change: ChangeRequest, material: Material, name: str) -> Attachment:
@@ -68,7 +91,7 @@ def plan_line(environment: str, digest: str) -> str:
     return f"Plan for {environment}: {digest}"
 
 
-def _facts(change: ChangeRequest) -> Iterator[str]:
+def _facts(change: ChangeRequest, history: Iterable[str]) -> Iterator[str]:
     meta, spec, status = change.metadata, change.spec, change.status
     impact, incident, override = spec.impact, spec.incident, spec.freeze_override
     facts = (
@@ -77,6 +100,7 @@ def _facts(change: ChangeRequest) -> Iterator[str]:
         ("Type", "Unauthorized" if spec.unauthorized else spec.type.value),
         ("Removes" if spec.removes else "Subject", status.subject),
         *data_losses(change),
+        *(("History", line) for line in history),
         ("Activity", spec.activity and spec.activity.description),
         ("Environments", ", ".join(spec.environments)),
         ("Created by", meta.creator),
@@ -91,7 +115,8 @@ def _facts(change: ChangeRequest) -> Iterator[str]:
         *(("Temporary access", f"{each.level} in {each.environment} for {each.duration}") for each in spec.access),
         ("Accepts drift in", ", ".join(each.environment for each in spec.accept_drift)),
         ("Not passed", status.not_passed),
-        ("Replaced failures", describe_replacements(change)),
+        ("Sign-offs", ". ".join(story_of(change).sign_offs)),
+        ("Replaced failures", ". ".join(describe_replacements(change))),
         ("Risk", status.risk and "; ".join((status.risk.effective.value, *status.risk.reasons))),
         ("Assessment", spec.risk and spec.risk.assessment),
         ("Impact on security", impact and impact.security),
@@ -107,7 +132,8 @@ def _facts(change: ChangeRequest) -> Iterator[str]:
 
 def _rollback_plan(change: ChangeRequest) -> Iterator[str]:
     if plan := change.spec.rollback_plan:
-        yield f"Rollback: {plan.strategy}" + (f", until {format_utc(plan.until)}" if plan.until else "")
+        until = f", until {format_utc(plan.until)}" if plan.until else ""
+        yield f"Rollback: {describe_strategy(plan.strategy)} ({plan.strategy}){until}"
         yield from (f"{number}. {step}" for number, step in enumerate(plan.steps, 1))
 
 

@@ -11,7 +11,7 @@ from lockflight.api.changerequest import BEGUN, ChangePhase, ChangeRequest, Use
 from lockflight.api.common import ChangeType, find
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.tickets import TicketRecord, TicketStage
-from lockflight.connector.content import plan_line
+from lockflight.connector.content import HISTORY, history_comment, history_name, plan_line
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.lifecycle import outcome_of_uses
 from lockflight.policy.changes.tickets import current_ticket
@@ -21,7 +21,8 @@ from lockflight.ports.tickets import Step
 FINISHED: Final = "finished"
 """In ``reported``: the connector is done with this ticket."""
 MAX_REPORTED_USES: Final = 60
-"""``reported`` holds 256 entries: three for each of these, 64 findings, and the steps."""
+"""``reported`` holds 256 entries: three for each of these, 64 findings, the histories, and the steps."""
+MAX_REPORTED_HISTORIES: Final = 5
 
 _MOVABLE: Final = (TicketStage.READY, TicketStage.IMPLEMENTING)
 
@@ -139,6 +140,7 @@ def _reports(change: ChangeRequest, record: TicketRecord, deployments: Mapping[s
         yield from _deployment_reports(key, use, deployments.get(use.promotion_uid))
     if _is_superseded(change, record):
         return
+    yield from _history_reports(change, record)
     for index, finding in enumerate(status.findings):
         by = f", by {finding.changed_by}" if finding.changed_by else ""
         text = (
@@ -156,6 +158,13 @@ def _reports(change: ChangeRequest, record: TicketRecord, deployments: Mapping[s
         owed = any(debt.gate == Bypass.TICKET and debt.settled_by is None for debt in status.debts)
         if stage in _MOVABLE and not owed and change.spec.unauthorized is None:
             yield Report(key, "implemented", step=Step.FINISH, outcome=_outcome(change, deployments))
+
+
+def _history_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Report]:
+    """A comment voids no approval. Once the change is used, the ticket is told about its deployments instead."""
+    has_room = sum(name.startswith(HISTORY) for name in record.reported) < MAX_REPORTED_HISTORIES
+    if has_room and not change.status.used_by and not _has_ended(change) and (name := history_name(change)):
+        yield Report(record.key, name, history_comment(change))
 
 
 def _deployment_reports(key: str, use: Use, deployment: Deployment | None) -> Iterator[Report]:

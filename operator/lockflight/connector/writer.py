@@ -69,6 +69,7 @@ class Writer:
             change = await self.cluster.add_record(change, record)
         # Later states of the change may have another plan.
         draft, plan = content.draft(change, key), content.plan_attachment(change, key)
+        told = content.history_name(change)
         record, number, introduction = _record(change, key), change.spec.ticket, content.takeover_comment(change, key)
         if record.id is None:
             if number is not None:
@@ -93,7 +94,11 @@ class Writer:
         else:
             await self.tickets.fill(ticket, draft)
             attached_at = await self.tickets.attach(ticket, plan)
-        await self.cluster.set_fields(change, key, attached_at=attached_at, earlier_decisions=earlier, problem=None)
+        # After an interruption, the ticket may have the text of an earlier attempt.
+        reported = (told,) if told and is_first_attempt else record.reported
+        await self.cluster.set_fields(
+            change, key, attached_at=attached_at, earlier_decisions=earlier, problem=None, reported=reported
+        )
 
     async def _renew_intent(self, change: ChangeRequest, record: TicketRecord) -> ChangeRequest:
         return await self.cluster.set_fields(change, record.key, creating_since=self.clock.now())

@@ -374,7 +374,7 @@ def test_diff_shows_the_plan_that_is_approved() -> None:
         "  evidence: unit-tests Passed by an unknown user\n"
         "  accepted evidence: in production: unit-tests Passed by ci\n"
         "  passed: uat\n"
-        "  rollback: HelmRollback\n"
+        "  rollback: Return to the release that ran before\n"
         "    1. helm rollback payments-app\n"
         f"  plan digest: {OTHER}\n"
         "\n"

@@ -1290,6 +1290,127 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              history:
+                description: 'What happened to the releases of this change before.
+                  It is for information: approvals are not bound to it.'
+                properties:
+                  events:
+                    description: Oldest first. Apart from sign-offs, they stay when
+                      a change or a promotion is deleted.
+                    items:
+                      description: One decision about a release, or one setback of
+                        it.
+                      properties:
+                        at:
+                          description: When, if that is known.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        automatic:
+                          description: 'true: the operator rolled back after a failed
+                            watch period.'
+                          type: boolean
+                        by:
+                          description: Person who decided, if known.
+                          maxLength: 253
+                          type: string
+                        change:
+                          description: The ChangeRequest in which it happened. It
+                            may be deleted.
+                          maxLength: 253
+                          type: string
+                        clusters:
+                          description: 'In an environment with several clusters: those
+                            in which it happened.'
+                          items:
+                            maxLength: 40
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                            type: string
+                          maxItems: 16
+                          type: array
+                        comment:
+                          description: Their reason, their condition, or what failed.
+                          maxLength: 1024
+                          type: string
+                        confirmedBy:
+                          description: 'For a condition: who confirmed that it is
+                            met.'
+                          maxLength: 253
+                          type: string
+                        emergency:
+                          description: 'true: the rollback or removal had an emergency
+                            change.'
+                          type: boolean
+                        environment:
+                          description: Where it happened.
+                          maxLength: 253
+                          type: string
+                        outcome:
+                          description: 'For a review: its outcome.'
+                          maxLength: 32
+                          type: string
+                        planDigest:
+                          description: 'For a decision on a change: the plan that
+                            was decided on.'
+                          maxLength: 71
+                          pattern: ^sha256:[0-9a-f]{64}$
+                          type: string
+                        promotion:
+                          description: The Promotion in which it happened. It may
+                            be deleted.
+                          maxLength: 253
+                          type: string
+                        release:
+                          description: Name of the release.
+                          maxLength: 253
+                          type: string
+                        role:
+                          description: The role in which they decided.
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        stack:
+                          description: Namespace of the release. Absent if it is about
+                            a bulk change.
+                          maxLength: 253
+                          type: string
+                        type:
+                          description: What happened.
+                          enum:
+                          - Rejected
+                          - Deferred
+                          - Condition
+                          - Reviewed
+                          - Held
+                          - Resumed
+                          - Failed
+                          - Aborted
+                          - Unhealthy
+                          - BackedOut
+                          - RolledBack
+                          - Removed
+                          - SignOffRejected
+                          - SignOffDeferred
+                          - SignOffWithdrawn
+                          - SignedOff
+                          type: string
+                      required:
+                      - type
+                      type: object
+                    maxItems: 64
+                    type: array
+                  incomplete:
+                    description: What could not be read, so that events may be missing.
+                    maxLength: 512
+                    type: string
+                  moreEvents:
+                    description: Number of events not listed, apart from sign-offs.
+                    format: int64
+                    type: integer
+                type: object
+                x-kubernetes-map-type: atomic
               howToApprove:
                 description: The command that approves this change.
                 maxLength: 2048
@@ -2233,6 +2354,23 @@ spec:
                 x-kubernetes-list-map-keys:
                 - key
                 x-kubernetes-list-type: map
+              train:
+                description: The release train that the change has to take.
+                properties:
+                  name:
+                    description: Name of the train.
+                    maxLength: 253
+                    type: string
+                  start:
+                    description: When the train enters the first of the change's environments.
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
+                required:
+                - name
+                - start
+                type: object
+                x-kubernetes-map-type: atomic
               uncountedApprovals:
                 description: Approvals that do not count, and why.
                 items:

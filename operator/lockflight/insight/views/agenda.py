@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from datetime import date, datetime
+from datetime import UTC, date, datetime, tzinfo
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
@@ -13,16 +13,19 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.documents.model import Document, Facts, clean, document, section, table
-from lockflight.insight.views.change import conflicts, coverage_rows, freezes, period, subject
+from lockflight.insight.views.brief import history_beside_topics
+from lockflight.insight.views.change import conflicts, coverage_rows, dump_history, freezes, schedule_of, subject
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.removals import LOSSES, data_losses, describe_removals
+from lockflight.policy.changes.story import describe_rollback_plan, story_of
 from lockflight.policy.gates.rules import changes_since_approval
 
 Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange
 
 HIGH_RISK: Final = "high risk"
+NO_SCHEDULE: Final = "no fixed time"
 _TO_DECIDE: Final = (None, ChangePhase.NEW, ChangePhase.ASSESS, ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD)
 
 
@@ -89,6 +92,9 @@ def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str
     impact = spec.impact
     yield "What", subject(change)
     yield from data_losses(change)
+    story = story_of(change)
+    if warnings := story.warnings(zone):
+        yield "History", ". ".join(warnings)
     for plan in status.plans:
         yield f"Changes in {plan.environment}", plan.summary or "not planned yet"
     yield from coverage_rows(status.covers)
@@ -97,25 +103,27 @@ def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str
         yield "Risk", f"{status.risk.effective.value}{reasons}"
     if spec.risk is not None and spec.risk.assessment:
         yield "Assessment", spec.risk.assessment
-    yield "Schedule", period(spec.schedule.start, spec.schedule.end, zone) if spec.schedule else "any time"
+    yield "Schedule", schedule_of(change, zone) or NO_SCHEDULE
     yield "Conflicts", conflicts(change, zone)
     yield "Freezes", freezes(change, zone)
     if spec.release or spec.releases:
         yield "Tests and UAT", f"not passed: {status.not_passed}" if status.not_passed else "all environments passed"
+    if story.sign_offs:
+        yield "Sign-offs", ". ".join(story.sign_offs)
     if status.replaced_failures:
         yield "Replaced failures", ". ".join(describe_replacements(change))
     yield "Expected downtime", (impact.downtime if impact else None) or "not stated"
     yield "Affected customers", (impact.customers if impact else None) or "not stated"
     yield "Impact on security", (impact.security if impact else None) or "not stated"
-    yield "Rollback", _rollback(change)
+    yield "Rollback", describe_rollback_plan(spec.rollback_plan)
     yield "Approvals", status.approvals_summary or "none required"
     if status.waits_for:
         yield "Waits for", status.waits_for
 
 
-def _rollback(change: ChangeRequest) -> str:
-    plan = change.spec.rollback_plan
-    return ": ".join(filter(None, [plan.strategy.value, "; ".join(plan.steps)])) if plan else "not stated"
+def earliest_start(change: ChangeRequest) -> datetime | None:
+    """When its schedule and its train let the change start; None if it has neither."""
+    return max((each.start for each in (change.spec.schedule, change.status.train) if each), default=None)
 
 
 def why_to_review(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: Iterable[Rule] = ()) -> str:
@@ -133,7 +141,7 @@ def why_to_review(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: I
     if due:
         first = min(due)
         parts.append(f"{'overdue since' if first < now else 'due'} {first.astimezone(zone):%Y-%m-%d}")
-    return "; ".join(parts) or "review the result"
+    return "; ".join([*(parts or ["review the result"]), *story_of(change).warnings(zone)])
 
 
 def rule_name(rule: Rule) -> str:
@@ -204,6 +212,9 @@ def dump_item(change: ChangeRequest, zone: ZoneInfo) -> dict[str, object]:
         "phase": status.phase.value if status.phase else None,
         "waitsFor": status.waits_for,
         "findings": [finding.dump() for finding in status.findings],
+        "history": dump_history(change),
+        "train": status.train.dump() if status.train else None,
+        "toDiscuss": list(to_discuss(change)),
         "facts": dict(facts_to_decide(change, zone)),
     }
 
@@ -215,6 +226,16 @@ def risk(change: ChangeRequest) -> str:
 
 def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
     """Why the board should discuss a change instead of deciding on it together with others."""
+    return (*topics_of(change), *history_beside_topics(change).warnings())
+
+
+def from_history(change: ChangeRequest, zone: tzinfo = UTC) -> tuple[str, ...]:
+    """What happened before that nobody may approve without having seen it."""
+    return (*story_of(change).warnings(zone), *describe_replacements(change))
+
+
+def topics_of(change: ChangeRequest) -> tuple[str, ...]:
+    """The part of ``to_discuss`` that is about the change as it is now, for pages that show its history next to it."""
     spec, status = change.spec, change.status
     topics = [HIGH_RISK] if is_high_risk(change) else []
     topics += dict.fromkeys(topic for plan in status.plans for topic, _ in describe_removals(plan.removals, LOSSES))
@@ -255,7 +276,7 @@ def agenda_document(items: Agenda, now: datetime, stacks: str) -> Document:
         (
             c.metadata.name, c.spec.title, c.spec.type.value,
             c.status.risk.effective.value if c.status.risk else None,
-            c.spec.schedule.start if c.spec.schedule else "any time",
+            earliest_start(c) or NO_SCHEDULE,
             len(c.status.conflicts) or "none", any(f.closes_schedule for f in c.status.freezes),
             c.status.approvals_summary,
         )

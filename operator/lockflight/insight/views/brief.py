@@ -1,16 +1,20 @@
 """A change in a few lines, for people who decide on many: what changes, why it is risky, and whether it is ready."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby
 from typing import Final
 
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.common import ChangeType
 from lockflight.api.coverage import Coverage
-from lockflight.insight.views.headline import needs
+from lockflight.api.history import EventType
+from lockflight.insight.views.headline import Tone, needs
+from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import roles_asked
 from lockflight.policy.changes.removals import LOSSES, describe_removals
+from lockflight.policy.changes.story import Concern, Story, story_of
 from lockflight.policy.plans.difference import join_names
 
 MAX_LINES: Final = 6
@@ -18,6 +22,16 @@ MAX_LINES: Final = 6
 _MAX_VALUE: Final = 24
 """Characters of a value that is shown. Longer ones, such as digests, are only named."""
 _MAX_NAMES: Final = 3
+_TONES: Final = {
+    EventType.DEFERRED: Tone.PEOPLE,
+    EventType.CONDITION: Tone.PEOPLE,
+    EventType.SIGN_OFF_DEFERRED: Tone.PEOPLE,
+    EventType.HELD: Tone.HELD,
+    EventType.RESUMED: Tone.HELD,
+    EventType.BACKED_OUT: Tone.ROLLBACK,
+    EventType.ROLLED_BACK: Tone.ROLLBACK,
+    EventType.REMOVED: Tone.ROLLBACK,
+}
 
 
 def what_changes(change: ChangeRequest) -> list[str]:
@@ -108,6 +122,34 @@ def risk_reasons(change: ChangeRequest) -> list[str]:
     computed = plans[0].risk_reasons if len(plans) == 1 and plans[0].risk_reasons else risk.reasons
     is_declared = risk.declared is not None and risk.declared.rank > risk.computed.rank
     return [*([f"declared {risk.effective.value} by the requester"] if is_declared else []), *computed]
+
+
+def history(change: ChangeRequest) -> Story:
+    """What happened before, with all decisions on the change itself that are not plain approvals."""
+    return story_of(change)
+
+
+def history_beside_topics(change: ChangeRequest) -> Story:
+    """The same without the deferrals that still stand: those are among the topics of the agenda, with their answers."""
+    story = story_of(change)
+    latest = {(entry.on_behalf_of or entry.by, entry.role): entry for entry in change.status.approvals}
+    standing = {(*person, entry.comment) for person, entry in latest.items() if entry.choice == "Deferred"}
+
+    def is_topic(concern: Concern) -> bool:
+        event = concern.event
+        return concern.is_own and event.type is EventType.DEFERRED and (event.by, event.role, event.comment) in standing
+
+    return replace(story, concerns=tuple(concern for concern in story.concerns if not is_topic(concern)))
+
+
+def replaced(change: ChangeRequest) -> tuple[str, ...]:
+    """The checks that failed at first, and why that was replaced."""
+    return describe_replacements(change)
+
+
+def tone_of(concern: Concern) -> str:
+    """The class of an event on a page."""
+    return _TONES.get(concern.event.type, Tone.BAD).value
 
 
 def why_not_ready(change: ChangeRequest) -> str:

@@ -10,19 +10,24 @@ from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftStatus
+from lockflight.api.history import ChangeHistory
 from lockflight.api.promotion import Outcome, Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
+from lockflight.insight.ratifications import decision_words, describe_decision
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.measurements import Series, dump_series, series_of_release, summary_of
 from lockflight.insight.views.wording import Fact, one_line, short, when
+from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.approvals.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
+from lockflight.policy.changes.past import decision_events, in_order
 from lockflight.policy.changes.removals import data_losses, removal_notes
+from lockflight.policy.changes.story import describe_strategy, story_of
 from lockflight.policy.changes.tickets import relayed_from, shown_ticket
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
 from lockflight.policy.records import change_application
@@ -142,16 +147,17 @@ def title(change: ChangeRequest) -> str:
 def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = False) -> Iterator[Fact]:
     """What to know before deciding, except for the differences. Times are in the time zone ``zone``.
 
-    ``brief`` leaves out obstacles, metrics, and the releases that it covers, for a page that shows them elsewhere.
+    ``brief`` leaves out obstacles, history, metrics, and the releases that it covers: the page shows them elsewhere.
     """
     change = change_diff.change
     spec, status = change.spec, change.status
     yield from () if brief else obstacles(change)
     yield from (Fact(topic.lower(), names) for topic, names in data_losses(change))
+    yield from () if brief else history_facts(change, zone)
     yield Fact("reason", spec.reason)
     yield Fact("raised by", f"{change.metadata.creator or spec.requested_by or 'unknown'}{_claimed(change)}")
-    if spec.schedule:
-        yield Fact("schedule", period(spec.schedule.start, spec.schedule.end, zone))
+    if schedule := schedule_of(change, zone):
+        yield Fact("schedule", schedule)
     if status.conflicts:
         yield Fact("conflicts", conflicts(change, zone))
     if status.freezes or spec.freeze_override:
@@ -176,8 +182,32 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = 
     else:
         until = f", until {when(plan.until, zone)}" if plan.until else ""
         steps = tuple(f"{number}. {step}" for number, step in enumerate(plan.steps, 1))
-        yield Fact("rollback", f"{plan.strategy.value}{until}", steps)
+        yield Fact("rollback", f"{describe_strategy(plan.strategy)}{until}", steps)
     yield Fact("plan digest", status.plan_digest or f"none yet: {status.waits_for or 'not planned'}")
+
+
+def history_facts(change: ChangeRequest, zone: tzinfo | None) -> Iterator[Fact]:
+    """What happened before, and who signed off."""
+    story = story_of(change)
+    for label, lines in (("history", story.warnings(zone)), ("sign-offs", story.sign_offs)):
+        if lines:
+            yield Fact(label, lines[0], lines[1:])
+
+
+def dump_history(change: ChangeRequest) -> dict[str, object]:
+    """``status.history`` with the decisions on the change itself, as data for programs."""
+    history = change.status.history or ChangeHistory()
+    events = in_order((*history.events, *decision_events(change)))
+    return {**history.dump(), "events": [event.dump() for event in events]}
+
+
+def schedule_of(change: ChangeRequest, zone: tzinfo | None) -> str:
+    """Its schedule and its train; empty if it has neither."""
+    schedule, train = change.spec.schedule, change.status.train
+    parts = [period(schedule.start, schedule.end, zone)] if schedule else []
+    if train is not None:
+        parts.append(f"with train {train.name}, from {train.start.astimezone(zone):%Y-%m-%d %H:%M %Z}")
+    return ", ".join(parts)
 
 
 def _ticket(change: ChangeRequest) -> Iterator[Fact]:
@@ -459,12 +489,13 @@ def approvals_title(change: ChangeRequest) -> str:
 def approvals(change_diff: ChangeDiff) -> Iterator[str]:
     """Each decision so far, then why some do not count."""
     change = change_diff.change
-    for approval in change.status.approvals:
+    for approval, word in zip(change.status.approvals, decision_words(change), strict=True):
         on_behalf_text = f" for {approval.on_behalf_of}" if approval.on_behalf_of else ""
-        comment = f": {approval.comment}" if approval.comment else ""
+        condition = f', under the condition "{text}"' if (text := condition_of(approval)) else ""
+        comment = f": {remark}" if (remark := remark_of(approval)) else ""
         source = relayed_from(change, approval)
         who = f"{approval.on_behalf_of}, {source}" if source else f"{approval.by or '?'}{on_behalf_text}"
-        yield f"{approval.role}: {approval.choice} by {who}{comment}"
+        yield f"{approval.role}: {describe_decision(word, who)}{condition}{comment}"
     if change.status.required_approvals or change.status.uncounted_approvals:
         yield from (f"does not count: {each.message}" for each in change.status.uncounted_approvals or ())
         return
@@ -536,6 +567,8 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
         "covers": [each.dump() for each in change.status.covers],
         "obstacles": [gate.dump() for gate in change.status.obstacles],
         "findings": [finding.dump() for finding in change.status.findings],
+        "history": dump_history(change),
+        "train": change.status.train.dump() if change.status.train else None,
         "approvals": [a.dump() for a in change.status.approvals],
     }
 

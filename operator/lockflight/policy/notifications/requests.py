@@ -12,6 +12,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.history import EventType
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
@@ -33,6 +34,7 @@ from lockflight.policy.changes.lifecycle import (
 )
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.removals import data_losses
+from lockflight.policy.changes.story import story_of
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -54,6 +56,8 @@ _MAX_WORK_ITEMS: Final = 20
 """How many work items a request lists. Its page has the others."""
 _MAX_DATA_OBJECTS: Final = 5
 _MAX_REPLACED: Final = 5
+_MAX_CONCERNS: Final = 5
+_MAX_COMMENT: Final = 200
 _LONG_AGO: Final = datetime.min.replace(tzinfo=UTC)
 
 
@@ -98,6 +102,7 @@ def _confirmation_requests(change: ChangeRequest, release: Release | None) -> It
     meta, status = change.metadata, change.status
     for asked in asked_to_confirm(change, release):
         conditions = [each for each in status.unmet_conditions or () if each.role == asked.role]
+        texts = [plain(f"Condition of {each.by}: {each.text}") for each in conditions]
         yield Item(
             id=item_id(meta.uid, asked.role, status.plan_digest, f"confirm/{conditions[-1].index}"),
             type="change.approvalRequested",
@@ -106,7 +111,7 @@ def _confirmation_requests(change: ChangeRequest, release: Release | None) -> It
             name=meta.name,
             at=meta.creation_timestamp or _LONG_AGO,
             title=plain(f"Confirm the condition of {meta.name}: {change.spec.title}"),
-            details=tuple(plain(f"Condition of {each.by}: {each.text}") for each in conditions),
+            details=(*texts, *_history(change, without_conditions=True)),
             page=("changes", meta.namespace, meta.name),
             command=f"lockflight -n {meta.namespace} confirm {meta.name} --role {asked.role}",
             role=asked.role,
@@ -114,6 +119,10 @@ def _confirmation_requests(change: ChangeRequest, release: Release | None) -> It
             not_for=frozenset(asked.barred),
             environments=environments_of(change),
             data={"planDigest": status.plan_digest or ""},
+            details_by_stack={
+                row.stack: (*texts, *_history(change, row.stack, without_conditions=True))
+                for row in change.spec.releases or ()
+            },
         )
 
 
@@ -150,11 +159,22 @@ def _about_change(
         plain(text),
         _missing(request, "approval") + (f" (CAB meeting {meeting.name})" if meeting else ""),
         *(plain(f"{topic}: {names}", _MAX_LINE) for topic, names in data_losses(change, _MAX_DATA_OBJECTS, stack)),
+        *_history(change, stack),
         *ticket_link(change),
         *_replaced(describe_replacements(change, stack=stack)),
         *_obstacles(change),
         *brought,
     )
+
+
+def _history(change: ChangeRequest, stack: str | None = None, *, without_conditions: bool = False) -> list[str]:
+    """What happened before, and who signed off. ``without_conditions`` leaves out those of the change itself."""
+    story = story_of(change, stack)
+    if without_conditions:
+        others = (each for each in story.concerns if not (each.is_own and each.event.type is EventType.CONDITION))
+        story = replace(story, concerns=tuple(others))
+    lines = (*story.shortened(_MAX_CONCERNS, _MAX_COMMENT), *story.sign_offs[:_MAX_CONCERNS])
+    return [plain(line, _MAX_LINE) for line in lines]
 
 
 def ticket_link(change: ChangeRequest) -> Iterator[str]:
@@ -225,6 +245,7 @@ def review_requests(
         open_debts_text.append(
             "Once something is overdue, other changes to the same application and environment have to wait."
         )
+    needed = tuple(map(plain, (*open_debts_text, "Needed: a review by somebody who was not involved.")))
     yield Item(
         id=item_id(meta.uid, role, "review", *(row.gate for row in owed)),
         type=REVIEW_REQUESTED,
@@ -233,7 +254,8 @@ def review_requests(
         name=meta.name,
         at=waiting_since,
         title=plain(f"Review {meta.name}: {change.spec.title}"),
-        details=tuple(plain(text) for text in (*open_debts_text, "Needed: a review by somebody who was not involved.")),
+        details=(*needed, *_history(change)),
+        details_by_stack={row.stack: (*needed, *_history(change, row.stack)) for row in change.spec.releases or ()},
         page=("changes", meta.namespace, meta.name),
         command=review_command(meta.namespace, meta.name, role),
         role=role,

@@ -52,7 +52,7 @@ async def _rules_when_approved(
     version = change.metadata.uid, change.metadata.generation, change.status.plan_digest
     approvals = (
         spec
-        for spec in await _records(deps, AuditAction.APPROVED)
+        for spec in await records_of(deps, AuditAction.APPROVED)
         if (spec.subject.uid, spec.facts.get("generation"), spec.facts.get("planDigest")) == version
     )
     first = next(approvals, None)
@@ -60,7 +60,7 @@ async def _rules_when_approved(
         return effective.spec
     earlier = {
         spec.subject.uid: spec.facts["spec"]
-        for spec in await _records(deps, AuditAction.RULES_CHANGED)
+        for spec in await records_of(deps, AuditAction.RULES_CHANGED)
         if "spec" in spec.facts
         and (spec.sequence < first.sequence if spec.stack == first.stack else spec.at <= first.at)
     }
@@ -73,6 +73,7 @@ async def _rules_when_approved(
     return merge_baseline(as_approved(environment), baseline and as_approved(baseline), ()).spec
 
 
-async def _records(deps: Deps, action: AuditAction) -> list[AuditRecordSpec]:
+async def records_of(deps: Deps, action: AuditAction) -> list[AuditRecordSpec]:
+    """The records in the cluster with this action, by their number. Raises PortError."""
     records = await deps.hub.list("AuditRecord", deps.options.root_namespace, f"{ACTION_LABEL}={action}")
     return sorted((each.spec for each in records if isinstance(each, AuditRecord)), key=lambda spec: spec.sequence)

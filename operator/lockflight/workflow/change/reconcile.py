@@ -36,6 +36,7 @@ from lockflight.workflow.change.gather import (
     with_self_test,
 )
 from lockflight.workflow.change.obstacles import set_obstacles
+from lockflight.workflow.change.past import with_past
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, key_of
 from lockflight.workflow.runtime.status import write_status
@@ -92,16 +93,18 @@ def _postponed_until(deps: Deps, change: ChangeRequest) -> datetime | None:
 
 async def write_change(deps: Deps, change: ChangeRequest, decision: ChangeDecision) -> datetime | None:
     """Write the status, record it in the audit trail, and return when to reconcile again. Raises PortError."""
-    written = await write_unless_used(deps, change, decision.status)
+    status = await with_past(deps, change, decision.status)
+    written = await write_unless_used(deps, change, status)
     if written is None:
         return deps.clock.now() + AFTER_USE
     await trail.seal_change(deps, written)
-    before, after = (find(status.conditions, reasons.APPROVED) for status in (change.status, decision.status))
+    before, after = (find(each.conditions, reasons.APPROVED) for each in (change.status, status))
     if after is not None and (before is None or before.status != after.status):
         ended = decision.status.phase is not None and decision.status.phase.ended
         deps.events.emit(change, Severity.WARNING if ended else Severity.NORMAL, after.reason, after.message)
-    # No event reports that a registry is back or that a missing Secret was created.
-    plan_again = decision.lacks_plan and not change_is_finished(written)
+    # No event reports that a registry or the archive is back, or that a missing Secret was created.
+    lacks_history = status.history is not None and status.history.incomplete is not None
+    plan_again = (decision.lacks_plan or lacks_history) and not change_is_finished(written)
     times = (decision.retry_at, deps.clock.now() + deps.options.plan_retry if plan_again else None)
     return min(filter(None, times), default=None)
 

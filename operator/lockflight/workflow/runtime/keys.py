@@ -74,6 +74,7 @@ class Index(StrEnum):
     OWING_FOR = "changes that owe something for an environment"
     CHANGES_TO_DECIDE = "changes that may be waiting for somebody's decision"
     PROMOTIONS_UNDER_WAY = "promotions that have started and not ended"
+    CHANGES_NAMING = "changes that name a release, whatever their status"
 
 
 def _executing(promotion: Promotion) -> Iterable[str]:
@@ -125,6 +126,7 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
             yield Index.ACCESS_FOR, name
     if change.spec.release:
         yield Index.CHANGES_OF_RELEASE, change.spec.release
+        yield Index.CHANGES_NAMING, change.spec.release
     if change.spec.schedule is not None:
         yield Index.CHANGES_SCHEDULED, ""
     if change.spec.standard_change_ref is not None:
@@ -246,6 +248,7 @@ def _reading(reader: _Reader) -> Iterator[None]:
 
 _LOOKUP_INDEXES = frozenset(
     {
+        Index.CHANGES_NAMING,
         Index.CHANGES_SCHEDULED,
         Index.CHANGES_TO_DECIDE,
         Index.BULK_CHANGES_FOR,
@@ -311,7 +314,7 @@ def _of_status(obj: AnyObject) -> object:
 
 
 def _promotion(promotion: Promotion) -> object:
-    """Its phase, its place among those that wait, and sign-offs once it succeeded, because they can be withdrawn.
+    """Its phase, its place among those that wait, and its sign-offs, which changes show.
 
     Also a request to compare its configuration, and the results of its analyses.
     All its gates and its plan would change too often.
@@ -321,7 +324,8 @@ def _promotion(promotion: Promotion) -> object:
     return (
         status.phase,
         gates_seen_by_peers(promotion) if waiting else (),
-        status.sign_offs if status.phase is Phase.SUCCEEDED else (),
+        status.sign_offs,
+        status.uncounted_sign_offs,
         promotion.metadata.annotations.get(CHECK_CONFIGURATION_ANNOTATION),
         (watch.state, watch.remediation, watch.rollback, watch.unrecorded) if (watch := status.watch) else None,
         tuple((each.state, each.blind_since) for each in status.soak or ()),

@@ -1,0 +1,73 @@
+"""What happened to the releases of a change outside that change. The operator collects it for those who decide."""
+
+from enum import StrEnum
+from typing import Annotated, Final
+
+from pydantic import Field
+
+from lockflight.api.common import Comment, Digest, Label, ObjectName, Schema, Time
+
+MAX_EVENTS: Final = 64
+
+
+class EventType(StrEnum):
+    """What happened."""
+
+    REJECTED = "Rejected"
+    DEFERRED = "Deferred"
+    CONDITION = "Condition"
+    REVIEWED = "Reviewed"
+    HELD = "Held"
+    RESUMED = "Resumed"
+    FAILED = "Failed"
+    ABORTED = "Aborted"
+    UNHEALTHY = "Unhealthy"
+    BACKED_OUT = "BackedOut"
+    ROLLED_BACK = "RolledBack"
+    REMOVED = "Removed"
+    SIGN_OFF_REJECTED = "SignOffRejected"
+    SIGN_OFF_DEFERRED = "SignOffDeferred"
+    SIGN_OFF_WITHDRAWN = "SignOffWithdrawn"
+    SIGNED_OFF = "SignedOff"
+
+
+class HistoryEvent(Schema):
+    """One decision about a release, or one setback of it."""
+
+    type: EventType
+    stack: ObjectName | None = Field(None, description="Namespace of the release. Absent if it is about a bulk change.")
+    release: ObjectName | None = Field(None, description="Name of the release.")
+    environment: ObjectName | None = Field(None, description="Where it happened.")
+    clusters: Annotated[tuple[Label, ...], Field(max_length=16)] | None = Field(
+        None, description="In an environment with several clusters: those in which it happened."
+    )
+    change: ObjectName | None = Field(None, description="The ChangeRequest in which it happened. It may be deleted.")
+    promotion: ObjectName | None = Field(None, description="The Promotion in which it happened. It may be deleted.")
+    at: Time | None = Field(None, description="When, if that is known.")
+    by: ObjectName | None = Field(None, description="Person who decided, if known.")
+    role: Label | None = Field(None, description="The role in which they decided.")
+    comment: Comment | None = Field(None, description="Their reason, their condition, or what failed.")
+    plan_digest: Digest | None = Field(None, description="For a decision on a change: the plan that was decided on.")
+    confirmed_by: ObjectName | None = Field(None, description="For a condition: who confirmed that it is met.")
+    outcome: Annotated[str, Field(max_length=32)] | None = Field(None, description="For a review: its outcome.")
+    automatic: bool | None = Field(None, description="true: the operator rolled back after a failed watch period.")
+    emergency: bool | None = Field(None, description="true: the rollback or removal had an emergency change.")
+
+
+class ChangeHistory(Schema):
+    """What happened to the releases of this change before. It is for information: approvals are not bound to it."""
+
+    events: Annotated[tuple[HistoryEvent, ...], Field(max_length=MAX_EVENTS)] = Field(
+        (), description="Oldest first. Apart from sign-offs, they stay when a change or a promotion is deleted."
+    )
+    more_events: int | None = Field(None, description="Number of events not listed, apart from sign-offs.")
+    incomplete: Annotated[str, Field(max_length=512)] | None = Field(
+        None, description="What could not be read, so that events may be missing."
+    )
+
+
+class ChangeTrain(Schema):
+    """The release train that the change has to take."""
+
+    name: ObjectName = Field(description="Name of the train.")
+    start: Time = Field(description="When the train enters the first of the change's environments.")

@@ -1,0 +1,353 @@
+"""Collects the history of a change: what people decided about its releases, and what went wrong with them.
+
+The operator stores it in ``status.history``, so that whoever can read the change sees all of it, also after the objects
+in which it happened were deleted. The decisions on the change itself are not stored twice: see ``decision_events``.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.change_records import ReviewOutcome
+from lockflight.api.changerequest import Approval, ChangeRequest
+from lockflight.api.history import MAX_EVENTS, ChangeHistory, EventType, HistoryEvent
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.api.tickets import TicketApproval
+from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.approvals.conditions import condition_of
+from lockflight.policy.environments.fates import Fates
+
+_UNDATED: Final = datetime.max.replace(tzinfo=UTC)
+_DECISIONS: Final = {"Rejected": EventType.REJECTED, "Deferred": EventType.DEFERRED}
+_SIGN_OFFS: Final = {
+    "Approved": EventType.SIGNED_OFF,
+    "Rejected": EventType.SIGN_OFF_REJECTED,
+    "Deferred": EventType.SIGN_OFF_DEFERRED,
+    "Withdrawn": EventType.SIGN_OFF_WITHDRAWN,
+}
+_FAILURES: Final = {
+    Phase.FAILED: EventType.FAILED,
+    Phase.ROLLED_BACK: EventType.BACKED_OUT,
+    Phase.ABORTED: EventType.ABORTED,
+}
+
+ReleaseName = tuple[str, str]
+"""Stack and name."""
+
+
+def releases_of(change: ChangeRequest) -> list[ReleaseName]:
+    """The releases that a change deploys or removes."""
+    if change.spec.release:
+        return [(change.metadata.namespace, change.spec.release)]
+    return [(each.stack, each.name) for each in change.spec.releases or ()]
+
+
+def subjects_of(change: ChangeRequest) -> list[tuple[str, ...]]:
+    """What a change asks for. Changes that have a subject in common are in each other's history."""
+    activity = change.spec.activity
+    if activity is not None:
+        return [(change.metadata.namespace, activity.kind.value, *activity.description.casefold().split())]
+    return [(*name, change.spec.action or "Deploy") for name in releases_of(change)]
+
+
+class Past:
+    """An index of changes, promotions, and releases, which is built once for any number of histories."""
+
+    def __init__(
+        self, changes: Iterable[ChangeRequest], promotions: Iterable[Promotion], releases: Iterable[Release]
+    ) -> None:
+        changes, promotions = tuple(changes), tuple(promotions)
+        self._releases = {(each.metadata.namespace, each.metadata.name): each for each in releases}
+        self._fates = Fates((*changes, *promotions, *self._releases.values()))
+        self._changes = defaultdict[tuple[str, ...], list[ChangeRequest]](list)
+        for change in filter(_has_something_to_tell, changes):
+            for subject in subjects_of(change):
+                self._changes[subject].append(change)
+        self._promotions = defaultdict[ReleaseName, list[Promotion]](list)
+        for promotion in promotions:
+            self._promotions[promotion.metadata.namespace, promotion.spec.release_ref.name].append(promotion)
+
+    def history(self, change: ChangeRequest, recorded: Iterable[HistoryEvent] = ()) -> ChangeHistory:
+        """The history of a change. ``recorded`` is what the audit trail adds."""
+        related = (other for subject in subjects_of(change) for other in self._changes.get(subject, ()))
+        others = {other.metadata.uid: other for other in related if other.metadata.uid != change.metadata.uid}
+        # Of two accounts of one event, the later one counts.
+        events = [*recorded, *_remembered(change, others.values()), *_holds(change)]
+        for other in others.values():
+            events += (*decision_events(other), *_bad_reviews(other), *_holds(other))
+        for name in releases_of(change):
+            events += self._of_release(name, removes=change.spec.removes)
+        own = set(map(_identity, decision_events(change)))
+        distinct = {identity: event for event in events if (identity := _identity(event)) not in own}
+        return _limited(_without_vague(list(distinct.values())))
+
+    def _of_release(self, name: ReleaseName, *, removes: bool) -> Iterator[HistoryEvent]:
+        release = self._releases.get(name)
+        promotions = [each for each in self._promotions.get(name, ()) if (each.spec.action is Action.REMOVE) == removes]
+        for promotion in promotions:
+            yield from _failures(promotion)
+            yield from _sign_offs(promotion, release)
+        if removes:
+            return
+        if release is not None and release.hold is not None:
+            by = release.metadata.last_editor if release.spec.hold else None
+            yield HistoryEvent(type=EventType.HELD, stack=name[0], release=name[1], by=by, comment=release.hold.reason)
+        for environment in dict.fromkeys(each.spec.environment_ref.name for each in promotions):
+            yield from self._rollbacks(name, environment)
+
+    def _rollbacks(self, name: ReleaseName, environment: str) -> Iterator[HistoryEvent]:
+        """How other promotions took the release back. Its own back-out is among its failures."""
+        for fate in self._fates.setbacks(*name, environment):
+            if fate.ended_by is not None and fate.ended_by is not fate.promotion:
+                yield HistoryEvent(
+                    type=EventType(fate.state.value),
+                    stack=name[0],
+                    release=name[1],
+                    environment=environment,
+                    clusters=fate.clusters or None,
+                    promotion=fate.ended_by.metadata.name,
+                    at=fate.at,
+                    by=fate.by,
+                    comment=fate.reason,
+                    automatic=fate.is_automatic or None,
+                    emergency=fate.is_emergency or None,
+                )
+
+
+def lacks_history(changes: Iterable[ChangeRequest]) -> bool:
+    """Whether ``with_histories`` has anything to do: the operator is older, or has not seen one of the changes yet."""
+    return any(map(_lacks_history, changes))
+
+
+def _lacks_history(change: ChangeRequest) -> bool:
+    has_ended = change.status.phase is not None and change.status.phase.ended
+    return change.status.history is None and not has_ended and bool(subjects_of(change))
+
+
+def with_histories(
+    changes: Iterable[ChangeRequest],
+    promotions: Iterable[Promotion],
+    releases: Iterable[Release],
+    unread: Collection[str] = (),
+    others: Iterable[ChangeRequest] = (),
+) -> list[ChangeRequest]:
+    """The changes, each open one with a history: that of the operator, or else what these objects tell.
+
+    ``unread`` are the namespaces of which objects are missing, and ``others`` further changes to look at.
+    """
+    changes = list(changes)
+    if not lacks_history(changes):
+        return changes
+    past = Past((*changes, *others), promotions, releases)
+
+    def completed(change: ChangeRequest) -> ChangeRequest:
+        history = past.history(change)
+        if missing := sorted({stack for stack, _ in releases_of(change) if stack in unread}):
+            problem = f"you may not list all changes, promotions, and releases in {', '.join(missing)}"
+            history = history.with_fields(incomplete=problem)
+        return change.with_fields(status=change.status.with_fields(history=history))
+
+    return [completed(change) if _lacks_history(change) else change for change in changes]
+
+
+# Events in a change
+
+
+def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
+    """The rejections, deferrals, and conditions in a change, oldest first."""
+    status, events = change.status, []
+    seen_at = {each.index: each.at for each in status.observed}
+    for index, entry in enumerate(status.approvals):
+        condition = condition_of(entry)
+        event_type = EventType.CONDITION if condition else _DECISIONS.get(entry.choice)
+        if event_type is not None:
+            event = _in_change(change, event_type).with_fields(
+                at=seen_at.get(index),
+                by=_decider(entry),
+                role=entry.role,
+                comment=condition or entry.comment,
+                plan_digest=entry.plan_digest,
+                confirmed_by=_confirmer(change, index) if condition else None,
+            )
+            events.append(event)
+    for ticket in status.tickets:
+        if ticket.reading is not None and ticket.reading.approval is TicketApproval.REJECTED:
+            rejection = _in_change(change, EventType.REJECTED)
+            events.append(rejection.with_fields(at=ticket.reading.at, plan_digest=ticket.plan_digest))
+    return _without_vague(events)
+
+
+def _has_something_to_tell(change: ChangeRequest) -> bool:
+    """Most changes do not. Leaving them out keeps many changes for one release from being compared in pairs."""
+    return any((*decision_events(change), *_bad_reviews(change), *_holds(change), *_lasting(change)))
+
+
+def _in_change(change: ChangeRequest, event_type: EventType) -> HistoryEvent:
+    stack = None if change.spec.releases else change.metadata.namespace
+    return HistoryEvent(type=event_type, stack=stack, release=change.spec.release or None, change=change.metadata.name)
+
+
+def _decider(entry: Approval) -> str | None:
+    return entry.on_behalf_of or entry.by
+
+
+def _confirmer(change: ChangeRequest, index: int) -> str | None:
+    """Who has confirmed the condition at ``index``, unless the operator says that it is still open."""
+    status = change.status
+    if any(each.index == index for each in status.unmet_conditions or ()):
+        return None
+    later = (each for each in reversed(status.approvals[index + 1 :]) if each.role == status.approvals[index].role)
+    confirmations = (each for each in later if each.decision == "Approved" and index in (each.confirms or ()))
+    return next(map(_decider, confirmations), None)
+
+
+def _bad_reviews(change: ChangeRequest) -> Iterator[HistoryEvent]:
+    seen_at = {each.index: each.at for each in change.status.observed_reviews}
+    for index, review in enumerate(change.status.review):
+        if review.outcome is not ReviewOutcome.SUCCESSFUL:
+            yield _in_change(change, EventType.REVIEWED).with_fields(
+                at=seen_at.get(index),
+                by=review.by,
+                role=review.role,
+                comment=review.summary,
+                outcome=review.outcome.value,
+            )
+
+
+def _holds(change: ChangeRequest) -> Iterator[HistoryEvent]:
+    if change.spec.hold is not None:
+        yield _in_change(change, EventType.HELD).with_fields(comment=change.spec.hold.reason)
+
+
+def _lasting(change: ChangeRequest) -> list[HistoryEvent]:
+    """Its stored events without sign-offs, which only count while their promotion says so."""
+    history = change.status.history
+    return [event for event in history.events if event.type is not EventType.SIGNED_OFF] if history else []
+
+
+def _remembered(change: ChangeRequest, others: Iterable[ChangeRequest]) -> Iterator[HistoryEvent]:
+    """What is stored in the change and in others about its releases. The objects in which it happened may be gone."""
+    releases = {*releases_of(change), (change.metadata.namespace, None)}
+    for other in others:
+        yield from (event for event in _lasting(other) if (event.stack, event.release) in releases)
+    yield from _lasting(change)
+
+
+# Events in a promotion
+
+
+def _in_promotion(promotion: Promotion, event_type: EventType) -> HistoryEvent:
+    return HistoryEvent(
+        type=event_type,
+        stack=promotion.metadata.namespace,
+        release=promotion.spec.release_ref.name,
+        environment=promotion.spec.environment_ref.name,
+        promotion=promotion.metadata.name,
+    )
+
+
+def _failures(promotion: Promotion) -> Iterator[HistoryEvent]:
+    """The messages of Helm are left out: they may contain values, and the history goes into mails and tickets."""
+    status, execution = promotion.status, promotion.status.execution
+    has_begun = execution is not None or status.phase is not Phase.ABORTED
+    if status.phase is not None and status.phase in _FAILURES and has_begun:
+        yield _in_promotion(promotion, _FAILURES[status.phase]).with_fields(
+            at=status.finished_at,
+            clusters=tuple(wave.cluster for wave in status.waves if wave.state in ("Failed", "RolledBack")) or None,
+            comment=execution.failure if execution else None,
+        )
+    if (watch := failed_watch(promotion)) is not None:
+        clusters = (watch.cluster,) if watch.cluster else None
+        yield _in_promotion(promotion, EventType.UNHEALTHY).with_fields(at=watch.finished_at, clusters=clusters)
+
+
+def _sign_offs(promotion: Promotion, release: Release | None) -> Iterator[HistoryEvent]:
+    """All objections, and the sign-offs that count for the content that the release has now."""
+    status = promotion.status
+    is_same_content = release is not None and status.release_digest in (None, release.status.digest)
+    latest = {(entry.by, entry.role): index for index, entry in enumerate(status.sign_offs)}
+    standing = set(latest.values()) - {each.index for each in status.uncounted_sign_offs or ()}
+    for index, entry in enumerate(status.sign_offs):
+        if entry.decision != "Approved" or (is_same_content and index in standing):
+            has_ended_it = entry.decision == "Rejected" and status.phase is Phase.REJECTED
+            yield _in_promotion(promotion, _SIGN_OFFS[entry.choice]).with_fields(
+                at=status.finished_at if has_ended_it else None, by=entry.by, role=entry.role, comment=entry.comment
+            )
+
+
+# Events in the audit trail
+
+
+def recorded_rejections(
+    release: Release, marker: AuditRecordSpec, refusals: Sequence[AuditRecordSpec], plan_digest: str | None
+) -> Iterator[HistoryEvent]:
+    """Who has rejected a release, even if the changes were deleted.
+
+    ``marker`` is its record ReleaseRejected, which names the first change. ``refusals`` are the records Refused of the
+    changes that could have brought it, oldest first. Later rejections are found by their plan.
+    """
+    stack, name = release.metadata.namespace, marker.facts.get("changeName")
+    following = (
+        each for each in refusals if (each.sequence > marker.sequence if each.stack == stack else each.at >= marker.at)
+    )
+    first = next((each for each in following if each.subject.name == name), None)
+    unnamed = HistoryEvent(type=EventType.REJECTED, stack=stack, release=release.metadata.name, change=name)
+    if first is None:
+        yield unnamed.with_fields(at=marker.instant)
+    plans = {plan_digest, first.facts.get("planDigest") if first else None} - {None}
+    for refusal in refusals:
+        if refusal is first or refusal.facts.get("planDigest") in plans:
+            event = unnamed.with_fields(
+                change=refusal.subject.name,
+                at=refusal.instant,
+                by=refusal.facts.get("onBehalfOf") or refusal.by,
+                role=refusal.facts.get("role"),
+                comment=refusal.facts.get("comment"),
+                plan_digest=refusal.facts.get("planDigest"),
+            )
+            yield event if refusal.stack == stack else event.with_fields(stack=None, release=None)
+
+
+def recorded_resumption(release: Release, last: AuditRecordSpec | None) -> Iterator[HistoryEvent]:
+    """That a release was on hold, if the ``last`` record of it says that this has ended."""
+    if last is not None and last.action is AuditAction.RESUMED:
+        meta = release.metadata
+        yield HistoryEvent(type=EventType.RESUMED, stack=meta.namespace, release=meta.name, at=last.instant, by=last.by)
+
+
+# Joining them
+
+
+def _identity(event: HistoryEvent) -> tuple[str, ...]:
+    """The same for all accounts of one event, also after a restore, which changes the UIDs."""
+    place = event.type, event.stack, event.release, event.environment, event.change, event.promotion
+    if event.type in _FAILURES.values():
+        # A promotion can be deleted and created again under its name.
+        details: tuple[object, ...] = (event.at and event.at.timestamp(),)
+    elif event.type in (EventType.ROLLED_BACK, EventType.REMOVED):
+        details = (event.by,)
+    else:
+        details = event.by, event.role, event.comment
+    return tuple(str(part or "") for part in (*place, *details))
+
+
+def _without_vague(events: Sequence[HistoryEvent]) -> list[HistoryEvent]:
+    """Without the rejections by nobody in particular in changes of which it is known who rejected them."""
+    named = {event.change for event in events if event.type is EventType.REJECTED and event.by}
+    return [event for event in events if event.type is not EventType.REJECTED or event.by or event.change not in named]
+
+
+def in_order(events: Iterable[HistoryEvent]) -> list[HistoryEvent]:
+    """Oldest first, then those without a time."""
+    return sorted(events, key=lambda event: (event.at or _UNDATED, _identity(event)))
+
+
+def _limited(events: Sequence[HistoryEvent]) -> ChangeHistory:
+    """Of too many, rejections are kept first and sign-offs last, and otherwise the latest."""
+    ranks = {EventType.REJECTED: 2, EventType.SIGNED_OFF: 0}
+    ranked = sorted(in_order(events), key=lambda event: ranks.get(event.type, 1))
+    left_out = sum(event.type is not EventType.SIGNED_OFF for event in ranked[:-MAX_EVENTS])
+    return ChangeHistory(events=tuple(in_order(ranked[-MAX_EVENTS:])), more_events=left_out or None)

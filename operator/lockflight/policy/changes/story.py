@@ -1,0 +1,185 @@
+"""The history of a change in words: the same on the pages, on the command line, in mails, and in the ticket."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, tzinfo
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequest, RollbackPlan, Strategy
+from lockflight.api.environment_rules import RATIFICATION
+from lockflight.api.history import ChangeHistory, EventType, HistoryEvent
+from lockflight.policy.changes.past import decision_events, in_order
+from lockflight.policy.environments.fates import Fate, State
+
+_TITLES: Final = {
+    EventType.REJECTED: "Rejected",
+    EventType.DEFERRED: "Deferred",
+    EventType.REVIEWED: "Reviewed",
+    EventType.HELD: "Put on hold",
+    EventType.RESUMED: "Was on hold, and was resumed",
+    EventType.FAILED: "Failed",
+    EventType.ABORTED: "Aborted during the deployment",
+    EventType.UNHEALTHY: "Failed its watch period",
+    EventType.BACKED_OUT: "Rolled back after a failure",
+    EventType.ROLLED_BACK: "Rolled back",
+    EventType.REMOVED: "Removed",
+    EventType.SIGN_OFF_REJECTED: "Sign-off rejected",
+    EventType.SIGN_OFF_DEFERRED: '"Not yet"',
+    EventType.SIGN_OFF_WITHDRAWN: "Sign-off withdrawn",
+}
+_OUTCOMES: Final = {"WithIssues": "with issues", "BackedOut": "as backed out", "Failed": "as failed"}
+_STRATEGIES: Final = {
+    Strategy.HELM_ROLLBACK: "Return to the release that ran before",
+    Strategy.UNINSTALL: "Uninstall the application",
+    Strategy.ROLL_FORWARD: "No way back: people fix it with a newer release",
+    Strategy.RESTORE: "People restore it from a backup",
+    Strategy.MANUAL: "People undo it by hand",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Concern:
+    """An event that whoever decides has to know of."""
+
+    event: HistoryEvent
+    context: tuple[str, ...]
+    """Where it happened, and how it stands."""
+    is_own: bool
+    """Whether it is a decision on this very change."""
+    is_after_start: bool = False
+    """Whether it is a decision on this change that came after it had begun as an emergency."""
+
+    def title(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
+        """Such as "Rejected by alice". A rollback has the words of all other pages, and so its time."""
+        event = self.event
+        if self.has_time_in_title and event.at is not None:
+            fate = Fate(event.environment or "", event.release or "", "", State(event.type.value), event.at)
+            fate = replace(fate, by=event.by, is_automatic=bool(event.automatic), is_emergency=bool(event.emergency))
+            return fate.describe(zone, now)
+        if event.type is EventType.CONDITION:
+            return f"Condition of {event.by or 'an unknown user'}"
+        title = _TITLES[event.type]
+        if event.outcome in _OUTCOMES:
+            title += f" {_OUTCOMES[event.outcome]}"
+        elif event.type is EventType.REJECTED and self.is_after_start:
+            title = "Ratification refused"
+        return f"{title} by {event.by}" if event.by else title
+
+    @property
+    def has_time_in_title(self) -> bool:
+        """Whether ``title`` says when it happened."""
+        return self.event.type in (EventType.BACKED_OUT, EventType.ROLLED_BACK, EventType.REMOVED)
+
+    def describe(self, zone: tzinfo | None = UTC, max_comment: int | None = None) -> str:
+        """All of it on one line, so that nobody's comment can pass for another event."""
+        event, comment = self.event, " ".join((self.event.comment or "").split())
+        if max_comment is not None and len(comment) > max_comment:
+            comment = f"{comment[:max_comment]}…"
+        context = list(self.context)
+        if event.at is not None and not self.has_time_in_title:
+            context.append(f"{event.at.astimezone(zone):%Y-%m-%d %H:%M %Z}")
+        text = f"{self.title(zone)}: {comment}" if comment else self.title(zone)
+        return f"{text} ({', '.join(context)})" if context else text
+
+
+@dataclass(frozen=True, slots=True)
+class Story:
+    """What happened before, for somebody who decides on a change. Replaced failures have their own field."""
+
+    concerns: tuple[Concern, ...]
+    """Oldest first."""
+    sign_offs: tuple[str, ...]
+    """One sentence for each environment."""
+    gaps: tuple[str, ...]
+    """Why there may be more."""
+
+    def warnings(self, zone: tzinfo | None = UTC) -> tuple[str, ...]:
+        """Why the change is not an ordinary one; empty if it is."""
+        return (*(concern.describe(zone) for concern in self.concerns), *self.gaps)
+
+    def lines(self, zone: tzinfo | None = UTC) -> tuple[str, ...]:
+        """All of it."""
+        return (*self.warnings(zone), *self.sign_offs)
+
+    def foremost(self, limit: int) -> list[Concern]:
+        """Where space is limited: rejections first, then the conditions of this change, then the latest."""
+
+        def rank(concern: Concern) -> tuple[bool, bool]:
+            event_type = concern.event.type
+            return event_type is EventType.REJECTED, concern.is_own and event_type is EventType.CONDITION
+
+        return sorted(self.concerns, key=rank)[::-1][:limit]
+
+    def shortened(self, max_concerns: int, max_comment: int) -> list[str]:
+        """The warnings for a message of limited length, with times in UTC."""
+        lines = [concern.describe(UTC, max_comment) for concern in self.foremost(max_concerns)]
+        if left_out := len(self.concerns[max_concerns:]):
+            lines.append(f"And {left_out} more: see the change")
+        return [*lines, *self.gaps]
+
+
+def story_of(change: ChangeRequest, stack: str | None = None) -> Story:
+    """The history of a change with its own decisions. Of a bulk change, only what concerns ``stack``, if given."""
+    history, own = change.status.history or ChangeHistory(), decision_events(change)
+    events = [event for event in in_order((*history.events, *own)) if stack is None or event.stack in (None, stack)]
+    concerns = tuple(
+        _concern(change, event, is_own=event in own) for event in events if event.type is not EventType.SIGNED_OFF
+    )
+    signers = defaultdict[str, dict[str, None]](dict)
+    for event in events:
+        if event.type is EventType.SIGNED_OFF:
+            signers[" ".join(_place(change, event))][f"{event.by} ({event.role})"] = None
+    sign_offs = tuple(f"Signed off {place} by {', '.join(people)}" for place, people in signers.items())
+    gaps = [f"The history is incomplete: {history.incomplete}"] if history.incomplete else []
+    if history.more_events:
+        gaps.append(f"The history is too long: older events are left out ({history.more_events})")
+    return Story(concerns, sign_offs, tuple(gaps))
+
+
+def _concern(change: ChangeRequest, event: HistoryEvent, *, is_own: bool) -> Concern:
+    owed_since = min((debt.since for debt in change.status.debts if debt.gate == RATIFICATION), default=None)
+    is_after_start = is_own and owed_since is not None and (event.at is None or event.at >= owed_since)
+    return Concern(event, tuple(_context(change, event, is_own=is_own)), is_own, is_after_start)
+
+
+def _place(change: ChangeRequest, event: HistoryEvent) -> Iterator[str]:
+    if change.spec.releases and event.release:
+        yield f"{event.stack}/{event.release}"
+    if event.environment:
+        yield f"in {event.environment}"
+    if event.clusters:
+        yield f"cluster{'s' * (len(event.clusters) > 1)} {' and '.join(event.clusters)}"
+
+
+def _context(change: ChangeRequest, event: HistoryEvent, *, is_own: bool) -> Iterator[str]:
+    yield from _place(change, event)
+    is_own_hold = event.type is EventType.HELD and event.change == change.metadata.name
+    if event.change and not (is_own or is_own_hold):
+        if event.plan_digest is not None and event.plan_digest == change.status.plan_digest:
+            yield "the same plan"
+        was_deleted = event.change == change.metadata.name
+        yield "in an earlier change of this name" if was_deleted else f"in change {event.change}"
+    if event.type is EventType.CONDITION:
+        yield _state_of_condition(change, event, is_own=is_own)
+
+
+def _state_of_condition(change: ChangeRequest, event: HistoryEvent, *, is_own: bool) -> str:
+    if event.confirmed_by:
+        return f"confirmed by {event.confirmed_by}"
+    if not is_own:
+        return "not confirmed there, and not binding here"
+    is_open = any((each.by, each.text) == (event.by, event.comment) for each in change.status.unmet_conditions or ())
+    return "not confirmed yet" if is_open or event.at is None else "not confirmed"
+
+
+def describe_strategy(strategy: Strategy) -> str:
+    """How a change is rolled back, for people who do not know Helm."""
+    return _STRATEGIES[strategy]
+
+
+def describe_rollback_plan(plan: RollbackPlan | None) -> str:
+    """The strategy and the steps, on one line."""
+    if plan is None:
+        return "not stated"
+    return ". Steps: ".join(filter(None, [describe_strategy(plan.strategy), "; ".join(plan.steps)]))

@@ -1,0 +1,140 @@
+"""Write into a change what its approvers have to know besides the plan: its history, and its train."""
+
+from collections.abc import Iterator, Sequence
+
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
+from lockflight.api.common import ChangeType, Tier
+from lockflight.api.environment import Environment
+from lockflight.api.history import ChangeTrain, HistoryEvent
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.policy.approvals.lasting import rejection_subject
+from lockflight.policy.calendar.boarding import calendar_key
+from lockflight.policy.changes.past import Past, recorded_rejections, recorded_resumption, releases_of, subjects_of
+from lockflight.policy.terms.versions import version_order
+from lockflight.ports.errors import PortError
+from lockflight.workflow.change.context import records_of
+from lockflight.workflow.gather.rule_lookup import calendar_of
+from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.runtime.status import truncate
+
+
+async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
+    """``status``, the next one of the change, with history and train. An outage of the archive holds nothing up."""
+    is_misplaced = change.spec.releases and change.metadata.namespace != deps.options.root_namespace
+    if is_misplaced or change.spec.unauthorized is not None:
+        # A bulk change in a stack must not learn about other stacks.
+        return status
+    planned = change.with_fields(status=status)
+    releases = [release for name in releases_of(change) if (release := deps.store.get(Release, *name))]
+    recorded, problem = list[HistoryEvent](), None
+    if _needs_trail(change):
+        try:
+            recorded = await _recorded_events(deps, planned, releases)
+        except PortError as error:
+            problem = truncate(f"the audit trail cannot be read: {error}", 512)
+    history = _past(deps, change, releases).history(planned, recorded).with_fields(incomplete=problem)
+    train = min(_trains(deps, planned, releases), key=lambda each: each.start, default=None)
+    return status.with_fields(history=history, train=train)
+
+
+def _needs_trail(change: ChangeRequest) -> bool:
+    """Until it was read with a plan. What happens from then on is seen in the objects, and kept in the status."""
+    history = change.status.history
+    return history is None or history.incomplete is not None or change.status.plan_digest is None
+
+
+async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> list[HistoryEvent]:
+    """No request is made for a release that was never rejected or on hold. Raises PortError."""
+    events: list[HistoryEvent] = []
+    refusals: list[AuditRecordSpec] | None = None
+    for release in () if change.spec.removes else releases:
+        stack = release.metadata.namespace
+        events += recorded_resumption(release, await deps.audit.rule(release.kind, stack, release.metadata.name))
+        # An environment that is created later has rejected nothing so far.
+        with deps.store.without_tracking():
+            environments = {*change.spec.environments, *(e.metadata.name for e in deps.store.list(Environment, stack))}
+        for environment in sorted(environments):
+            subject = rejection_subject(release, environment)
+            if (marker := await deps.audit.rule(subject.kind, subject.namespace, subject.name)) is None:
+                continue
+            refusals = await records_of(deps, AuditAction.REFUSED) if refusals is None else refusals
+            chains = stack, deps.options.root_namespace
+            of_changes = [each for each in refusals if each.subject.kind == change.kind and each.stack in chains]
+            events += recorded_rejections(release, marker.spec, of_changes, change.status.plan_digest)
+    return events
+
+
+def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Past:
+    store, changes = deps.store, list(_related_changes(deps, change))
+    promotions = {
+        each.metadata.uid: each
+        for name in releases_of(change)
+        for each in store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, *name)
+    }
+    versions = list(releases)
+    for release in releases:
+        stack, application = release.metadata.namespace, release.spec.application
+        if rollbacks := _later_rollbacks(deps, release):
+            # These only explain the rollbacks, which are tracked.
+            with store.without_tracking():
+                promotions |= {each.metadata.uid: each for each in store.promotions_of(stack, application)}
+                versions += store.siblings(stack, application).values()
+                names = (each.status.change for each in rollbacks if each.status.change)
+                changes += filter(None, (store.get(ChangeRequest, stack, name) for name in names))
+    return Past(changes, promotions.values(), versions)
+
+
+def _later_rollbacks(deps: Deps, release: Release) -> list[Promotion]:
+    """The rollbacks that may have undone the release. Without any, other promotions do not matter."""
+    stack = release.metadata.namespace
+    own = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
+    starts = [each.status.execution.started_at for each in own if each.status.execution]
+    if not starts:
+        return []
+    rollbacks = deps.store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, release.spec.application)
+    return [each for each in rollbacks if each.status.execution and each.status.execution.started_at >= min(starts)]
+
+
+def _related_changes(deps: Deps, change: ChangeRequest) -> Iterator[ChangeRequest]:
+    """The other changes for its releases, or the other activities. Its own writes do not make it read them again."""
+    store, candidates = deps.store, list[ChangeRequest]()
+    if change.spec.activity is not None:
+        scheduled = store.by_index(ChangeRequest, Index.CHANGES_SCHEDULED, change.metadata.namespace, "")
+        candidates += (each for each in scheduled if each.spec.activity is not None)
+    for stack, name in releases_of(change):
+        candidates += store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, name)
+        candidates += store.by_index(
+            ChangeRequest, Index.BULK_CHANGES_FOR, deps.options.root_namespace, f"{stack}/{name}"
+        )
+    subjects = set(subjects_of(change))
+    for each in candidates:
+        is_related = each.metadata.uid != change.metadata.uid and not subjects.isdisjoint(subjects_of(each))
+        if is_related and (other := store.get(ChangeRequest, each.metadata.namespace, each.metadata.name)):
+            yield other
+
+
+def _trains(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Iterator[ChangeTrain]:
+    """The trains that gate Cadence makes the releases wait for."""
+    spec = change.spec
+    if spec.type is not ChangeType.NORMAL or spec.hotfix is not None or spec.removes or change.status.used_by:
+        return
+    for release in (each for each in releases if each.status.trains):
+        stack, trains = release.metadata.namespace, {each.calendar: each for each in release.status.trains}
+        for environment in filter(None, (deps.store.get(Environment, stack, name) for name in spec.environments)):
+            calendar = calendar_of(deps, stack, effective_environment(deps, environment))
+            train = trains.get(calendar_key(calendar)) if calendar else None
+            if train is None or environment.spec.tier not in (Tier.UAT, Tier.PRODUCTION):
+                continue
+            if not _goes_back(release, environment):
+                is_production = environment.spec.tier is Tier.PRODUCTION
+                yield ChangeTrain(name=train.name, start=train.production if is_production else train.candidate)
+
+
+def _goes_back(release: Release, environment: Environment) -> bool:
+    """A rollback needs no train."""
+    running = (each for each in environment.status.targets if each.application == release.spec.application)
+    return any(version_order(each.version) > version_order(release.spec.version) for each in running)
