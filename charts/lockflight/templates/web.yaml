@@ -17,7 +17,7 @@ metadata:
   labels: {{- include "lockflight.labels" $ | nindent 4 }}
 rules:
 - apiGroups: [lockflight.dev]
-  resources: [environments, releases, promotions, changerequests, freezewindows, releasecalendars, standardchanges]
+  resources: [environments, releases, promotions, changerequests, freezewindows, releasecalendars, standardchanges, changesystems]
   verbs: [get, list, watch]
 {{- if .calendarLinks.secretName }}
 # To check whether the person who created a calendar link may still read the calendar.

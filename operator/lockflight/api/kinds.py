@@ -1,6 +1,7 @@
 """All kinds with their names and printer columns."""
 
 from dataclasses import dataclass
+from typing import get_args
 
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
@@ -32,6 +33,10 @@ Living = (
 
 AnyObject = Living | AuditRecord
 """All Lockflight kinds."""
+
+Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange | ChangeSystem
+"""The kinds that hold rules: people approve each version, and it is on the agenda of the board until they have."""
+RULE_MODELS: tuple[type[Rule], ...] = get_args(Rule)
 
 
 @dataclass(frozen=True, slots=True)

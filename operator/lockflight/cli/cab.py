@@ -10,10 +10,7 @@ import click
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME
-from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, ForbiddenError, Group
@@ -28,12 +25,13 @@ from lockflight.cli.options import (
     selector_option,
     yes_option,
 )
-from lockflight.cli.stack_objects import calendars_of_stack, objects_in_root, readable_objects, zone_of_calendars
+from lockflight.cli.stack_objects import calendars_of_stack, zone_of_calendars
 from lockflight.cli.writers.files import Delivery, deliver, document_options
 from lockflight.insight.views import agenda as view
 from lockflight.insight.views import minutes as minutes_view
 from lockflight.insight.views.agenda import agenda_document
 from lockflight.insight.views.brief import why_not_ready
+from lockflight.operations.agenda import ALL_NAMESPACES, ServerListing, read_agenda
 from lockflight.policy.changes.emergency import owes_ratification
 
 
@@ -121,22 +119,8 @@ def _show(items: view.Agenda, now: datetime) -> None:
 
 
 def _agenda(app: App, meeting: datetime | None, selector: str | None, root: str, *, everywhere: bool) -> view.Agenda:
-    namespace = None if everywhere else app.namespace
-    # First, because the selector may be invalid.
-    changes = list_all(app, ChangeRequest, namespace, selector)
-    zone = _zone(app, root)
-    rules: list[view.Rule] = [
-        *readable_objects(app, Environment, namespace),
-        *readable_objects(app, ReleaseCalendar, namespace),
-        *readable_objects(app, FreezeWindow, namespace),
-        *readable_objects(app, StandardChange, namespace),
-    ]
-    if not everywhere:
-        rules += objects_in_root(app, Environment, root)
-        rules += objects_in_root(app, ReleaseCalendar, root)
-        rules += objects_in_root(app, FreezeWindow, root)
-        rules += objects_in_root(app, StandardChange, root)
-    return view.agenda(changes, rules, _day(app, meeting, zone), zone)
+    zone, stack = _zone(app, root), ALL_NAMESPACES if everywhere else app.namespace
+    return read_agenda(ServerListing(app, selector), (stack,), root, _day(app, meeting, zone), zone)
 
 
 def _zone(app: App, root: str) -> ZoneInfo:

@@ -13,10 +13,11 @@ import structlog
 from pydantic import ValidationError
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import API_VERSION
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.kinds import BY_NAME, AnyObject, Kind
+from lockflight.api.kinds import BY_NAME, RULE_MODELS, AnyObject, Kind
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -28,9 +29,11 @@ from lockflight.policy.terms.persons import Persons, persons_of
 
 log = structlog.get_logger()
 
-T = TypeVar("T", Environment, Release, Promotion, ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange)
+T = TypeVar(
+    "T", Environment, Release, Promotion, ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange, ChangeSystem
+)
 
-WATCHED: Final = (Environment, Release, Promotion, ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange)
+WATCHED: Final = (*RULE_MODELS, Release, Promotion, ChangeRequest)
 """The kinds that overviews show."""
 
 _PAUSE: Final = 0.3

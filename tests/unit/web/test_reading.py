@@ -12,7 +12,7 @@ from lockflight.adapters.api_client import KubeClient
 from lockflight.api.promotion import Promotion
 from lockflight.web.entrance import LocalEntrance
 from lockflight.web.local import Access, connect
-from lockflight.web.objects import Objects
+from lockflight.web.objects import WATCHED, Objects
 from lockflight.web.reading import Reading
 from lockflight.web.server import application
 from lockflight.web.visit import Site
@@ -69,7 +69,7 @@ async def test_objects_disappear_with_the_right_to_read_them_and_come_back_with_
     reading = Reading(client, objects, ["payments", ROOT], sleep=soon)
     assert await reading.begin()
     work = asyncio.create_task(reading.run())
-    await until(lambda: bool(objects.all(Promotion, ["ledger"])) and len(api.watchers) == 7)
+    await until(lambda: bool(objects.all(Promotion, ["ledger"])) and len(api.watchers) == len(WATCHED))
     api.people["jo-token"] = FakeUser("jo", rights=READ, only_in=("payments",))
     api.end_watches(forgotten=forgotten)
     await until(lambda: len(objects.missing) == 14 and bool(objects.all(Promotion, ["payments"])))
@@ -97,7 +97,7 @@ async def test_rights_that_were_missing_at_the_start_are_named_and_used_later(ap
 
 async def test_every_page_says_which_right_is_missing(api: KubeApi, opened: Open) -> None:
     browser = await opened("jo")
-    await until(lambda: len(api.watchers) == 7)
+    await until(lambda: len(api.watchers) == len(WATCHED))
     api.people["jo-token"] = FakeUser("jo", rights=READ - {"list freezewindows"})
     api.end_watches()
     words = "FreezeWindow objects are not shown, because you may not list and watch freezewindows.lockflight.dev in all"

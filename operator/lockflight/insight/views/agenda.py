@@ -8,9 +8,7 @@ from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RiskLevel
-from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.kinds import Rule as Rule
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.documents.model import Document, Facts, clean, document, section, table
 from lockflight.insight.views.brief import history_beside_topics
@@ -21,8 +19,6 @@ from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.removals import LOSSES, data_losses, describe_removals
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
 from lockflight.policy.gates.rules import changes_since_approval
-
-Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange
 
 HIGH_RISK: Final = "high risk"
 NO_SCHEDULE: Final = "no fixed time"

@@ -6,18 +6,15 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import ChangeType
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.environment_rules import RATIFICATION
-from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.history import EventType
 from lockflight.api.kinds import BY_NAME
+from lockflight.api.kinds import Rule as Rule
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals.coverage import describe_comparison, describe_versions, describe_work_items
 from lockflight.policy.approvals.decisions import reviews
 from lockflight.policy.approvals.failures import describe_replacement, describe_replacements, replaced_failures
@@ -42,8 +39,6 @@ from lockflight.policy.terms.commands import review_command
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import format_utc
-
-Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange | ChangeSystem
 
 DUE_SOON: Final = timedelta(days=1)
 """How long before the deadline a decision is requested for the second and last time."""

@@ -11,17 +11,15 @@ from multidict import MultiDictProxy
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Decision
-from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
 from lockflight.insight.decisions import DEFERRED
 from lockflight.insight.documents.model import Document
 from lockflight.insight.views import agenda as view
 from lockflight.insight.views import brief
 from lockflight.insight.views.minutes import minutes_document
+from lockflight.operations.agenda import read_agenda
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.times import InvalidTime, read_day
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
@@ -223,13 +221,7 @@ async def minutes_of(visit: Visit) -> tuple[Document, view.Agenda]:
 
 
 def _agenda(visit: Visit, objects: ReadableObjects, stacks: Sequence[str]) -> view.Agenda:
-    rules: list[view.Rule] = [
-        *objects.all(Environment, stacks),
-        *objects.all(ReleaseCalendar, stacks),
-        *objects.all(FreezeWindow, stacks),
-        *objects.all(StandardChange, stacks),
-    ]
-    return view.agenda(objects.all(ChangeRequest, stacks), rules, _day(visit), visit.zone)
+    return read_agenda(objects, stacks, visit.site.root, _day(visit), visit.zone)
 
 
 def _day(visit: Visit) -> date:

@@ -6,14 +6,13 @@ from datetime import timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
-from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.cluster import Cluster
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.kinds import RULE_MODELS
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
 from lockflight.policy.calendar.held_releases import held_releases
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.schedule import Entry
@@ -23,7 +22,6 @@ from lockflight.policy.notifications.message import Item
 from lockflight.policy.notifications.news import announcements
 from lockflight.policy.notifications.notices import change_notices, outage_notice, rule_notices, sign_off_notices
 from lockflight.policy.notifications.requests import (
-    Rule,
     change_requests,
     environments_of,
     review_requests,
@@ -68,8 +66,7 @@ def decisions(deps: Deps, stack: str) -> Iterator[Item]:
         url = environment.url(release.spec.application) if environment and release else None
         yield from sign_off_requests(promotion, effective, release, deps.options.persons, url)
         yield from canary_requests(promotion)
-    rules: tuple[type[Rule], ...] = (Environment, FreezeWindow, ReleaseCalendar, StandardChange, ChangeSystem)
-    for kind in rules:
+    for kind in RULE_MODELS:
         for rule in deps.store.list(kind, stack):
             yield from rule_requests(rule)
 
@@ -90,8 +87,7 @@ def notices(deps: Deps, stack: str) -> Iterator[Item]:
         yield from change_notices(change, deps.clock.now())
     for promotion in deps.store.by_index(Promotion, Index.PROMOTIONS_UNDER_WAY, stack, ""):
         yield from sign_off_notices(promotion)
-    rules: tuple[type[Rule], ...] = (Environment, FreezeWindow, ReleaseCalendar, StandardChange, ChangeSystem)
-    for kind in rules:
+    for kind in RULE_MODELS:
         for rule in deps.store.list(kind, stack):
             yield from rule_notices(rule)
     for cluster in deps.store.list(Cluster, stack) if stack == deps.options.root_namespace else ():

@@ -1,0 +1,60 @@
+"""Reads what the change advisory board (CAB) decides on, for the commands and the pages."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import date
+from typing import Final, Protocol, TypeVar
+from zoneinfo import ZoneInfo
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changesystem import ChangeSystem
+from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.kinds import RULE_MODELS, Rule
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.standardchange import StandardChange
+from lockflight.insight.views.agenda import Agenda, agenda
+from lockflight.operations.objects import list_all
+from lockflight.operations.session import Session
+from lockflight.operations.stacks import readable_objects
+
+T = TypeVar(
+    "T", Environment, Release, Promotion, ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange, ChangeSystem
+)
+
+ALL_NAMESPACES: Final = ""
+
+
+class Listing(Protocol):
+    """What a person may read: from the API server for a command, and from the watched objects for a page."""
+
+    def all(self, model: type[T], namespaces: Iterable[str]) -> Sequence[T]:
+        """Objects of a kind in these namespaces, sorted by namespace and name."""
+
+
+@dataclass(frozen=True, slots=True)
+class ServerListing:
+    """Implements ``Listing`` with requests. The label selector applies to changes."""
+
+    app: Session
+    selector: str | None = None
+
+    def all(self, model: type[T], namespaces: Iterable[str]) -> Sequence[T]:
+        """Raises CliError if changes cannot be read. Other kinds are left out then, with a note."""
+        objects: list[T] = []
+        for namespace in namespaces:
+            if model is ChangeRequest:
+                objects += list_all(self.app, model, namespace or None, self.selector)
+            else:
+                objects += readable_objects(self.app, model, namespace or None)
+        return objects
+
+
+def read_agenda(objects: Listing, stacks: Sequence[str], root: str, day: date, zone: ZoneInfo) -> Agenda:
+    """The agenda of these stacks for a day. The rules in ``root`` apply to all stacks, so they are on every agenda."""
+    changes = objects.all(ChangeRequest, stacks)
+    with_root = stacks if ALL_NAMESPACES in stacks else list(dict.fromkeys((*stacks, root)))
+    rules: list[Rule] = [rule for model in RULE_MODELS for rule in objects.all(model, with_root)]  # type: ignore[type-var]
+    return agenda(changes, rules, day, zone)
