@@ -72,7 +72,7 @@ async def test_objects_disappear_with_the_right_to_read_them_and_come_back_with_
     await until(lambda: bool(objects.all(Promotion, ["ledger"])) and len(api.watchers) == len(WATCHED))
     api.people["jo-token"] = FakeUser("jo", rights=READ, only_in=("payments",))
     api.end_watches(forgotten=forgotten)
-    await until(lambda: len(objects.missing) == 14 and bool(objects.all(Promotion, ["payments"])))
+    await until(lambda: len(objects.missing) == 2 * len(WATCHED) and bool(objects.all(Promotion, ["payments"])))
     assert not objects.all(Promotion, ["ledger"])
     api.people["jo-token"] = FakeUser("jo", rights=READ)
     await until(lambda: not objects.missing and bool(objects.all(Promotion, ["ledger"])))
