@@ -176,6 +176,21 @@ async def test_a_hold_is_told_after_it_has_ended(fake: FakeWorld) -> None:
     assert await told(fake, "first") == ("Put on hold: CVE-1",)
 
 
+async def test_a_hold_from_before_the_change_is_told(fake: FakeWorld) -> None:
+    await fake.environment("production", PRODUCTION)
+    release = await fake.release("1.0.0", hold={"reason": "CVE-1"})
+    await fake.settle()
+    await fake.change("first", release)
+    assert (await told(fake, "first"))[0].endswith(": CVE-1")
+
+    await fake.delete("ChangeRequest", "first")
+    await fake.edit("Release", release, hold=None)
+    await fake.settle()
+    await fake.change("second", release)
+    (line,) = await told(fake, "second")
+    assert line.startswith("Was on hold, and was resumed")
+
+
 async def test_an_unreadable_trail_is_told_holds_nothing_up_and_is_read_later(
     fake: FakeWorld, monkeypatch: pytest.MonkeyPatch
 ) -> None:

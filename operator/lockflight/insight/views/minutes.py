@@ -204,7 +204,7 @@ def minutes_document(
     )
 
 
-def _deciders(recorded: Iterable[Decision], reviewed: Iterable[Reviewed]) -> Section:
+def _deciders(recorded: Iterable[Decision], reviewed: Iterable[Reviewed]) -> Section | None:
     """Whoever decided may have done so at night, or in a ticket: that does not say who was at a meeting."""
     counts = Counter((_person(each.entry), each.entry.role) for each in recorded)
     reviews_by = Counter((each.entry.by or "?", each.entry.role) for each in reviewed)

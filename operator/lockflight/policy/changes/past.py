@@ -118,13 +118,13 @@ class Past:
 
 
 def lacks_history(changes: Iterable[ChangeRequest]) -> bool:
-    """Whether ``with_histories`` has anything to do: the operator is older, or has not seen one of the changes yet."""
+    """Whether ``with_histories`` has anything to do: an older operator has planned one of the open changes."""
     return any(map(_lacks_history, changes))
 
 
 def _lacks_history(change: ChangeRequest) -> bool:
     has_ended = change.status.phase is not None and change.status.phase.ended
-    return change.status.history is None and not has_ended and bool(subjects_of(change))
+    return change.status.history is None and change.status.plan_digest is not None and not has_ended
 
 
 def with_histories(
@@ -311,9 +311,9 @@ def recorded_rejections(
             yield event if refusal.stack == stack else event.with_fields(stack=None, release=None)
 
 
-def recorded_resumption(release: Release, last: AuditRecordSpec | None) -> Iterator[HistoryEvent]:
+def recorded_resumption(release: Release, last: AuditRecordSpec) -> Iterator[HistoryEvent]:
     """That a release was on hold, if the ``last`` record of it says that this has ended."""
-    if last is not None and last.action is AuditAction.RESUMED:
+    if last.action is AuditAction.RESUMED:
         meta = release.metadata
         yield HistoryEvent(type=EventType.RESUMED, stack=meta.namespace, release=meta.name, at=last.instant, by=last.by)
 

@@ -53,7 +53,8 @@ async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence
     refusals: list[AuditRecordSpec] | None = None
     for release in () if change.spec.removes else releases:
         stack = release.metadata.namespace
-        events += recorded_resumption(release, await deps.audit.rule(release.kind, stack, release.metadata.name))
+        if (last := await deps.audit.rule(release.kind, stack, release.metadata.name)) is not None:
+            events += recorded_resumption(release, last.spec)
         # An environment that is created later has rejected nothing so far.
         with deps.store.without_tracking():
             environments = {*change.spec.environments, *(e.metadata.name for e in deps.store.list(Environment, stack))}
