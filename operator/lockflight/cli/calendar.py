@@ -26,6 +26,7 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views import calendar as month_view
 from lockflight.insight.views.train import NoSuchTrain, TrainView, find_train, train_view
 from lockflight.insight.views.train_rows import APPLICATION_HEADERS, OTHER_HEADERS, application_lines, other_rows
+from lockflight.operations.stacks import read_fates
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import Entry, Schedule, build_schedule
 from lockflight.policy.calendar.times import InvalidTime, read_day
@@ -74,17 +75,14 @@ def calendar(
         first = month_view.month_after(first, -1)
     after = month_view.month_after(first, count or (_FEED_MONTHS if file is not None else 1))
     since, until = month_view.midnight(first, zone), month_view.midnight(after, zone)
-    schedule = build_schedule(
-        calendars,
-        [*list_all(app, FreezeWindow, app.namespace), *objects_in_root(app, FreezeWindow, root)],
-        [
-            *list_all(app, ChangeRequest, app.namespace),
-            *(c for c in objects_in_root(app, ChangeRequest, root) if bulk.includes_stack(c, app.namespace)),
-        ],
-        since,
-        until,
-        app.now(),
-    )
+    freezes = [*list_all(app, FreezeWindow, app.namespace), *objects_in_root(app, FreezeWindow, root)]
+    changes = [
+        *list_all(app, ChangeRequest, app.namespace),
+        *(c for c in objects_in_root(app, ChangeRequest, root) if bulk.includes_stack(c, app.namespace)),
+    ]
+    schedule = build_schedule(calendars, freezes, changes, since, until, app.now())
+    if any(change.spec.schedule and change.status.used_by for change in changes):
+        schedule = month_view.with_setbacks(schedule, changes, read_fates(app), zone)
     for warning in schedule.warnings:
         output.note(f"warning: {warning}")
     for problem in schedule.problems:

@@ -31,8 +31,11 @@ from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.board import Stack, archive_problems, by_name, stacks
 from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
 from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
+from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
 from lockflight.operations.dead_ends import read_way
+from lockflight.operations.stacks import read_fates
+from lockflight.policy.environments.fates import Fates
 from lockflight.policy.plans.whole_difference import WholeDifference
 from lockflight.policy.promotion.dead_ends import DeadEnd, find_dead_end
 from lockflight.policy.terms.commands import create_release_command
@@ -211,6 +214,10 @@ def _show_board(app: App, stack: Stack) -> None:
     output.show_table(output.table(["application", *names], rows))
     if not rows:
         output.note(f"no releases yet: create one with {create_release_command(stack.name)}")
+    for index, ((application, environment), fate) in enumerate(stack.setbacks().items()):
+        if not index:
+            click.echo()
+        output.line(f"{application} {fate.version} in {environment}: {fate.describe(None, app.now())}")
     listed = by_name((*stack.moving, *stack.turned_away))
     if listed:
         click.echo()
@@ -263,7 +270,7 @@ def _explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
             raise NotFoundError(msg) from error
         raise
     if app.as_data:
-        output.show_data(app, promotion_view.dump(current))
+        output.show_data(app, _dump(current, read_fates(app)))
     else:
         _explain(app, current, root, everything=everything)
 
@@ -276,7 +283,8 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     ends = _dead_ends(app, release, root)
     if app.as_data:
         stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
-        items = [promotion_view.dump(each) for each in shown]
+        fates = read_fates(app)
+        items = [_dump(each, fates) for each in shown]
         output.show_data(app, {"release": release, "items": items} | ({"stops": stops} if stops else {}))
         return
     for index, each in enumerate(shown):
@@ -290,6 +298,11 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         output.note(f"{release} has no open promotion; to see what an environment needs: {command}")
 
 
+def _dump(promotion: Promotion, fates: Fates) -> dict[str, object]:
+    fate = fates.of_promotion(promotion)
+    return promotion_view.dump(promotion) | ({"fate": fate.dump()} if fate is not None else {})
+
+
 def _dead_ends(app: App, release: str, root: str) -> list[DeadEnd]:
     way = read_way(app, release, root)
     if way is None:
@@ -300,7 +313,10 @@ def _dead_ends(app: App, release: str, root: str) -> list[DeadEnd]:
 
 
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
-    output.heading(promotion_view.title(current))
+    fates, zone = read_fates(app), zone_of_stack(app, root)
+    output.heading(promotion_view.title(current, fates.of_promotion(current)))
+    for text in since_then(current, fates, zone, app.now()):
+        output.line(text, 2)
     for text in (*promotion_view.summary(current, _environment_of(app, current)), *describe_tools(current)):
         output.line(text, 2)
     if current.status.phase is Phase.AWAITING_SIGN_OFF:
@@ -312,7 +328,6 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         output.show_table(output.table(promotion_view.PROGRESS_HEADERS, rows))
     for title, lines in promotion_view.logs(current):
         _show_section(title, lines)
-    zone = zone_of_stack(app, root)
     for series in measurements.series_of(current):
         _show_section(f"Metrics: {series.title}", measurements.details(series, zone, last=None if everything else 10))
     # Gates only matter before the deployment starts.

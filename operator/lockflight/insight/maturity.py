@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import TrainStatus
-from lockflight.policy.delivery import Deployment, deployments, median_duration, started_at
+from lockflight.policy.delivery import Deployment, deployments, median_duration, per_deployment, rollbacks, started_at
 
 WITHOUT_TRAIN: Final = "outside trains"
 """The row for deployments that do not belong to a train, such as emergencies."""
@@ -37,9 +37,9 @@ class TrainMetrics:
     deployments: int = 0
     """Deployments to production that were started."""
     failed: int = 0
-    """Deployments that failed or were rolled back, including later rollbacks under the same change."""
+    """Deployments that failed or were rolled back, also by a later promotion."""
     emergencies: int = 0
-    """Deployments under an emergency change."""
+    """Deployments and rollbacks under an emergency change."""
     hotfixes: int = 0
     """Deployments of a release of type Hotfix."""
     passages: int = 0
@@ -48,6 +48,8 @@ class TrainMetrics:
     """Passages with at least one automated check, not only manual sign-offs."""
     leads: tuple[timedelta, ...] = ()
     """For each deployment, the time from the commit or the creation of the release until it ran in production."""
+    rollbacks: int = 0
+    """Rollbacks in production that were started."""
 
     @property
     def change_failure_rate(self) -> float | None:
@@ -57,7 +59,7 @@ class TrainMetrics:
     @property
     def emergency_share(self) -> float | None:
         """Between 0 and 1; None without deployments."""
-        return self.emergencies / self.deployments if self.deployments else None
+        return per_deployment(self.emergencies, self.deployments)
 
     @property
     def automated_share(self) -> float | None:
@@ -94,21 +96,22 @@ def maturity(
 ) -> Maturity:
     """Calculate the metrics of ``trains``. ``production`` names the production environments.
 
-    A deployment belongs to the train during whose production period it started, if any. Passages belong to the
-    train that deployed the release to production.
+    A deployment or rollback belongs to the train during whose production period it started, if any. Passages
+    belong to the train that deployed the release to production.
     """
-    all_promotions = tuple(promotions)
-    first_production = min((t.production for t in trains), default=None)
+    all_promotions, production = tuple(promotions), tuple(production)
     rows = {t.name: TrainMetrics(t.name) for t in trains} | {WITHOUT_TRAIN: TrainMetrics(WITHOUT_TRAIN)}
     train_by_release: dict[str, str] = {}
     for deployment in deployments(all_promotions, releases, changes, production):
-        if first_production is None or deployment.started_at < first_production:
-            continue
-        train = next(
-            (t.name for t in trains if t.production <= deployment.started_at < t.production_until), WITHOUT_TRAIN
-        )
-        rows[train] = _add_deployment(rows[train], deployment)
-        train_by_release.setdefault(deployment.promotion.spec.release_ref.name, train)
+        if (train := _train_at(trains, deployment.started_at)) is not None:
+            rows[train] = _add_deployment(rows[train], deployment)
+            train_by_release.setdefault(deployment.promotion.spec.release_ref.name, train)
+    for rollback in rollbacks(all_promotions, changes, production):
+        if (train := _train_at(trains, rollback.started_at)) is not None:
+            so_far = rows[train]
+            rows[train] = replace(
+                so_far, rollbacks=so_far.rollbacks + 1, emergencies=so_far.emergencies + rollback.emergency
+            )
     for promotion in all_promotions:
         train_name = train_by_release.get(promotion.spec.release_ref.name)
         deployed = promotion.spec.action is Action.DEPLOY and started_at(promotion) is not None
@@ -117,6 +120,13 @@ def maturity(
     metrics = tuple(rows.values())
     total = _total(metrics)
     return Maturity(metrics, total, tuple(_reasons_against(metrics, total, thresholds)))
+
+
+def _train_at(trains: Sequence[TrainStatus], instant: datetime) -> str | None:
+    """The name of the row in which something counts that began then; None before the first train."""
+    if not any(train.production <= instant for train in trains):
+        return None
+    return next((train.name for train in trains if train.production <= instant < train.production_until), WITHOUT_TRAIN)
 
 
 def _add_deployment(row: TrainMetrics, deployment: Deployment) -> TrainMetrics:
@@ -145,6 +155,7 @@ def _total(rows: Sequence[TrainMetrics]) -> TrainMetrics:
         passages=sum(row.passages for row in rows),
         automated=sum(row.automated for row in rows),
         leads=tuple(lead for row in rows for lead in row.leads),
+        rollbacks=sum(row.rollbacks for row in rows),
     )
 
 

@@ -223,4 +223,5 @@ class StackObjects:
             tuple(store.list(Promotion, name)),
             tuple(store.list(ChangeRequest, name)),
             store.list_cached(FreezeWindow, self.options.root_namespace, name),
+            tuple(store.list(Environment, name)),
         )

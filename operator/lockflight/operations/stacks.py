@@ -26,6 +26,7 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.session import Session
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
+from lockflight.policy.environments.fates import Fates
 from lockflight.workflow.gather.rule_objects import calendar_of
 
 
@@ -68,6 +69,19 @@ def zone_of_calendars(calendars: Iterable[ReleaseCalendar]) -> ZoneInfo:
 def objects_in_root(app: Session, model: type[T], root: str) -> Sequence[T]:
     """Objects in the operator's namespace. Empty if they cannot be read, or if the stack is in that namespace."""
     return () if root == app.namespace else readable_objects(app, model, root)
+
+
+def read_fates(app: Session) -> Fates:
+    """What became of the releases of the stack, as far as the caller may read it."""
+    stack = app.namespace
+    return Fates(
+        (
+            *readable_objects(app, Environment, stack),
+            *readable_objects(app, Release, stack),
+            *readable_objects(app, Promotion, stack),
+            *readable_objects(app, ChangeRequest, stack),
+        )
+    )
 
 
 def readable_objects(app: Session, model: type[T], namespace: str | None) -> Sequence[T]:

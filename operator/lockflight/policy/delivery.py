@@ -16,6 +16,7 @@ from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.environments.fates import Fates, State
 from lockflight.policy.environments.waves import clusters_with_release
 
 WINDOWS: Final = {"30d": timedelta(days=30), "90d": timedelta(days=90)}
@@ -81,12 +82,61 @@ def deployments(
 ) -> list[Deployment]:
     """The deployments of one stack to these environments, the earliest first."""
     started = _started(promotions, environments)
-    taken_back = _rolled_back_later(started, changes)
+    fates = Fates((*(promotion for _, promotion in started), *releases.values()))
+    failed = failed_deployments([promotion for _, promotion in started], changes, fates)
     return [
-        _deployment(promotion, started_at, releases, changes, taken_back)
+        _deployment(promotion, started_at, releases, changes, failed)
         for started_at, promotion in started
         if promotion.spec.action is Action.DEPLOY
     ]
+
+
+def failed_deployments(
+    promotions: Sequence[Promotion], changes: Mapping[str, ChangeRequest], fates: Fates
+) -> frozenset[str]:
+    """The UIDs of the deployments that have failed, or were rolled back later. A change knows of deleted rollbacks."""
+    started = _started(promotions, (each.spec.environment_ref.name for each in promotions))
+    taken_back = _rolled_back_later(started, changes)
+
+    def was_rolled_back(promotion: Promotion) -> bool:
+        fate = fates.of_promotion(promotion)
+        return promotion.metadata.uid in taken_back or (fate is not None and fate.state is State.ROLLED_BACK)
+
+    deployed = (promotion for _, promotion in started if promotion.spec.action is Action.DEPLOY)
+    return frozenset(each.metadata.uid for each in deployed if has_failed(each) or was_rolled_back(each))
+
+
+@dataclass(frozen=True, slots=True)
+class Rollback:
+    """A rollback in production that was started. What a failed deployment takes back by itself is none."""
+
+    promotion: Promotion
+    started_at: datetime
+    emergency: bool
+    """Whether it had an emergency change of its own."""
+
+    @property
+    def environment(self) -> str:
+        """The name of the environment."""
+        return self.promotion.spec.environment_ref.name
+
+
+def rollbacks(
+    promotions: Iterable[Promotion], changes: Mapping[str, ChangeRequest], environments: Iterable[str]
+) -> list[Rollback]:
+    """The rollbacks of one stack in these environments, the earliest first."""
+    started = _started(promotions, environments)
+    fates = Fates((*(promotion for _, promotion in started), *changes.values()))
+    return [
+        Rollback(promotion, began, fates.is_emergency(promotion))
+        for began, promotion in started
+        if promotion.spec.action is Action.ROLLBACK
+    ]
+
+
+def per_deployment(count: int, deployments: int) -> float | None:
+    """A share between 0 and 1, although rollbacks can outnumber the deployments of a period. None without any."""
+    return min(count / deployments, 1) if deployments else None
 
 
 def _started(promotions: Iterable[Promotion], environments: Iterable[str]) -> list[tuple[datetime, Promotion]]:
@@ -162,10 +212,10 @@ def _deployment(
     began: datetime,
     releases: Mapping[str, Release],
     changes: Mapping[str, ChangeRequest],
-    taken_back: Container[str],
+    failures: Container[str],
 ) -> Deployment:
     change, release = changes.get(promotion.status.change or ""), releases.get(promotion.spec.release_ref.name)
-    failed = has_failed(promotion) or promotion.metadata.uid in taken_back
+    failed = promotion.metadata.uid in failures
     source = release.spec.source if release else None
     created_at = (source.committed_at if source else None) or (release.metadata.creation_timestamp if release else None)
     deployed = promotion.status.deployed_at
@@ -244,21 +294,32 @@ class DeliveryFigures:
     recovery_time: timedelta | None
     """The median of the recoveries."""
     rework_ratio: float | None
-    """The share of hotfixes and emergencies."""
+    """Hotfixes and emergencies, also emergency rollbacks, as a share of the deployments."""
+    rollbacks: int = 0
+    emergencies: int = 0
+    """Deployments and rollbacks under an emergency change."""
 
 
 def delivery_figures(
-    all_deployments: Iterable[Deployment], recovered: Iterable[Recovery], environment: str, since: datetime
+    all_deployments: Iterable[Deployment],
+    recovered: Iterable[Recovery],
+    environment: str,
+    since: datetime,
+    all_rollbacks: Iterable[Rollback] = (),
 ) -> DeliveryFigures:
-    """The figures of an environment for the deployments that began after ``since``."""
+    """The figures of an environment for the deployments and rollbacks that began after ``since``."""
     return combined_figures(
         [each for each in all_deployments if each.environment == environment and each.started_at >= since],
         [each for each in recovered if each.environment == environment and each.at >= since],
+        [each for each in all_rollbacks if each.environment == environment and each.started_at >= since],
     )
 
 
-def combined_figures(recent: Sequence[Deployment], recovered: Iterable[Recovery]) -> DeliveryFigures:
-    """The figures of exactly these deployments and recoveries, which may be of several environments and stacks."""
+def combined_figures(
+    recent: Sequence[Deployment], recovered: Iterable[Recovery], went_back: Sequence[Rollback] = ()
+) -> DeliveryFigures:
+    """The figures of exactly these deployments, recoveries, and rollbacks, of any environments and stacks."""
+    emergency_rollbacks = sum(each.emergency for each in went_back)
     leads = sorted(each.lead_time for each in recent if each.lead_time is not None)
     count = len(recent)
     return DeliveryFigures(
@@ -267,7 +328,9 @@ def combined_figures(recent: Sequence[Deployment], recovered: Iterable[Recovery]
         lead_time=median_duration(leads),
         slow_lead_time=leads[ceil(len(leads) * _MOST) - 1] if leads else None,
         recovery_time=median_duration([each.took for each in recovered]),
-        rework_ratio=sum(each.hotfix or each.emergency for each in recent) / count if count else None,
+        rework_ratio=per_deployment(sum(each.hotfix or each.emergency for each in recent) + emergency_rollbacks, count),
+        rollbacks=len(went_back),
+        emergencies=sum(each.emergency for each in recent) + emergency_rollbacks,
     )
 
 
@@ -289,9 +352,9 @@ def recent_figures(
 ) -> list[RecentFigures]:
     """The figures of a stack as metrics, the report on release cadence, and the page Delivery show them."""
     all_deployments = deployments(promotions, releases, changes, environments)
-    recovered = recoveries(promotions, changes, environments)
+    recovered, went_back = recoveries(promotions, changes, environments), rollbacks(promotions, changes, environments)
     return [
-        RecentFigures(name, window, delivery_figures(all_deployments, recovered, name, now - length))
+        RecentFigures(name, window, delivery_figures(all_deployments, recovered, name, now - length, went_back))
         for name in environments
         for window, length in WINDOWS.items()
     ]

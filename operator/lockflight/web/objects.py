@@ -39,9 +39,10 @@ WATCHED: Final = (*RULE_MODELS, Release, Promotion, ChangeRequest)
 _PAUSE: Final = 0.3
 """Seconds for which changes are collected before pages are notified."""
 _PROMOTION_DETAILS: Final = (
-    "gates", "forecast", "plan", "execution", "components", "steps", "verification", "beside", "history",
-    "attestations", "soak",
+    "gates", "forecast", "plan", "components", "steps", "verification", "beside", "history", "attestations", "soak",
 )  # fmt: skip
+_COMPONENT_OUTLINE: Final = ("name", "helmRelease", "revision", "state")
+"""What it takes to tell what became of a release."""
 _RELEASE_DETAILS: Final = ("components", "environments", "evidence", "rollbackPlan")
 _FINAL_PHASES: Final = frozenset(phase.value for phase in Phase if phase.final)
 _ENDED_PHASES: Final = frozenset(phase.value for phase in ChangePhase if phase.ended)
@@ -221,16 +222,26 @@ def overview(kind: Kind, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
     spec, status = manifest.get("spec") or {}, manifest.get("status") or {}
     if kind is BY_NAME["Release"]:
         spec = {key: value for key, value in spec.items() if key not in _RELEASE_DETAILS}
-        status = {key: status[key] for key in ("conditions", "digest", "trains") if key in status}
+        # Only a release that runs somewhere can be ready for the next environment.
+        passages = [
+            {**row, "images": [], "beside": []} for row in status.get("environments", ()) if status.get("inUse")
+        ]
+        status = {
+            key: status[key] for key in ("conditions", "digest", "trains", "obstacles", "earlierHold") if key in status
+        }
+        status |= {"environments": passages} if passages else {}
     elif kind is BY_NAME["Promotion"] and status.get("phase") in _FINAL_PHASES:
         failed = [
             {**row, "log": "", "analysis": None}
             for row in status.get("verification") or ()
             if row.get("state") == "Failed"
         ]
+        outlines = [{key: row[key] for key in _COMPONENT_OUTLINE if key in row} for row in status.get("components", ())]
         status = {key: value for key, value in status.items() if key not in _PROMOTION_DETAILS}
+        status |= {"components": outlines} if outlines else {}
         status |= {"verification": failed} if failed else {}
         status |= {"watch": {**status["watch"], "analyses": []}} if "watch" in status else {}
     elif kind is BY_NAME["ChangeRequest"] and status.get("phase") in _ENDED_PHASES:
         status = {key: value for key, value in status.items() if key not in ("plans", "findings")}
-    return {"metadata": meta, "spec": spec, "status": status}
+    origin = {"restored": manifest["restored"]} if manifest.get("restored") else {}
+    return {"metadata": meta, "spec": spec, "status": status, **origin}

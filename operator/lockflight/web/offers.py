@@ -118,6 +118,10 @@ class StackOffers:
         existing = next((p for p in self._open[environment] if p.spec.release_ref.name == name), None)
         if existing is None:
             is_offered = release.hold is None and environment in self._promotes_to
+            stack = self._objects.stack(self._stack)
+            fate = stack.fates.of_release(self._stack, name, environment) if stack and is_offered else None
+            if fate is not None and fate.is_taken_back:
+                return [Offer(f"Promote {version} to {environment} again", link)]
             return [Offer(f"Promote {version} to {environment}", link, "primary")] if is_offered else []
         lacking = {gate.reason for gate in existing.status.gates} if _RAISE in self._rights else set()
         if existing.spec.action is Action.DEPLOY and reasons.NO_MATCHING_CHANGE in lacking:

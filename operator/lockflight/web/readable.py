@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import Promotion
@@ -13,6 +14,7 @@ from lockflight.insight.roles import required_roles
 from lockflight.insight.views.board import Stack, stacks
 from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.environments.fates import Fates
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.persons import Persons
 from lockflight.web.objects import WATCHED, Objects, T
@@ -83,6 +85,13 @@ class ReadableObjects:
             self.all(Environment, namespaces), self.all(Release, namespaces), self.all(Promotion, namespaces)
         )
         return built[0] if built else None
+
+    def fates(self, stacks: Collection[str]) -> Fates:
+        """What became of the releases in these stacks."""
+        changes = self.all(ChangeRequest, (*stacks, self._root))
+        return Fates(
+            (*self.all(Environment, stacks), *self.all(Release, stacks), *self.all(Promotion, stacks), *changes)
+        )
 
     def rules_for(self, promotion: Promotion) -> EffectiveEnvironment | None:
         """The environment of a promotion with the baseline of its tier; None if it does not exist.

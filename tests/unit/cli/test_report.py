@@ -42,12 +42,12 @@ def api() -> FakeApi:
 def test_the_report_has_one_line_per_train_and_a_verdict(api: FakeApi) -> None:
     assert run(api, "report", "cadence", clock=Later()).stdout.splitlines() == [
         "payments: calendar payments/four-weekly",
-        "TRAIN           DEPLOYMENTS  FAILED  EMERGENCIES  HOTFIXES  AUTOMATED  LEAD TIME",
-        "2026.12         1            0 (0%)  0 (0%)       0         1 (100%)   10d",
-        "2026.13         1            0 (0%)  0 (0%)       0         1 (100%)   10d",
-        "2027.01         1            0 (0%)  0 (0%)       0         1 (100%)   10d",
-        "outside trains  0            -       -            0         -          -",
-        "all             3            0 (0%)  0 (0%)       0         3 (100%)   10d",
+        "TRAIN           DEPLOYMENTS  FAILED  EMERGENCIES  HOTFIXES  AUTOMATED               LEAD TIME  ROLLBACKS",
+        "2026.12         1            0 (0%)  0 (0%)       0         1 of 1 passages (100%)  10d        0",
+        "2026.13         1            0 (0%)  0 (0%)       0         1 of 1 passages (100%)  10d        0",
+        "2027.01         1            0 (0%)  0 (0%)       0         1 of 1 passages (100%)  10d        0",
+        "outside trains  0            -       -            0         -                       -          0",
+        "all             3            0 (0%)  0 (0%)       0         3 of 3 passages (100%)  10d        0",
         "",
         "ENVIRONMENT  LAST     DEPLOYMENTS  LEAD TIME  9 OF 10 WITHIN  FAILED  RECOVERY TIME  REWORK",
         "production   30 days  1            10d        10d             0%      -              0%",
@@ -112,5 +112,5 @@ def test_without_a_calendar_the_report_has_the_delivery_figures(api: FakeApi) ->
 def test_the_report_can_be_written_as_a_document(api: FakeApi) -> None:
     cells = markdown_cells(run(api, "report", "cadence", "--format", "md", clock=Later()).stdout)
     assert cells[:2] == ["Release cadence", "Stack payments, calendar payments/four-weekly, as of 2027-02-01 01:00 CET"]
-    assert cells[10:13] == ["2026.12", "1", "0 (0%)"]
+    assert cells[11:14] == ["2026.12", "1", "0 (0%)"]
     assert cells[-1].startswith("Mature enough for a faster cadence")

@@ -97,7 +97,15 @@ def test_a_deployment_that_was_rolled_back_later_has_failed() -> None:
     there, back = went("2.0.0", on(0), under="chg"), went("1.9.0", on(0, 5), under="chg", action="Rollback")
     assert judge(there, back, changes=[change("chg")]).total.failed == 1
     other = went("1.9.0", on(0, 5), under="chg-2", action="Rollback")
-    assert judge(there, other).total.failed == 0
+    assert judge(there, other).total.failed == 1
+
+
+def test_an_emergency_rollback_is_an_emergency_and_the_rollback_of_an_emergency_is_not_another() -> None:
+    emergency = [change("chg-e", type="Emergency")]
+    back = went("1.9.0", on(0, 5), under="chg-e", action="Rollback")
+    for under in ("chg", "chg-e"):
+        total = judge(went("2.0.0", on(0), under=under), back, changes=emergency).total
+        assert (total.deployments, total.failed, total.rollbacks, total.emergencies) == (1, 1, 1, 1)
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from lockflight.insight.documents.model import Document, Section, document, sect
 from lockflight.insight.maturity import Maturity, TrainMetrics
 from lockflight.policy.delivery import RecentFigures
 
-HEADERS: Final = ("train", "deployments", "failed", "emergencies", "hotfixes", "automated", "lead time")
+HEADERS: Final = ("train", "deployments", "failed", "emergencies", "hotfixes", "automated", "lead time", "rollbacks")
 RECENT: Final = (
     "environment", "last", "deployments", "lead time", "9 of 10 within", "failed", "recovery time", "rework",
 )  # fmt: skip
@@ -80,13 +80,16 @@ def _row(row: TrainMetrics) -> tuple[str, ...]:
         _share(row.failed, row.change_failure_rate),
         _share(row.emergencies, row.emergency_share),
         str(row.hotfixes),
-        _share(row.automated, row.automated_share),
+        f"{row.automated} of {row.passages} passages ({row.automated_share:.0%})" if row.passages else "-",
         _duration(row.lead_time),
+        str(row.rollbacks),
     )
 
 
 def _share(count: int, share: float | None) -> str:
-    return "-" if share is None else f"{count} ({share:.0%})"
+    if share is None:
+        return str(count or "-")
+    return f"{count} ({share:.0%})"
 
 
 def _duration(value: timedelta | None) -> str:

@@ -79,6 +79,11 @@ def _summary(change: ChangeRequest, m: Material) -> Facts:
         ("Action", "Remove: the application is uninstalled" if spec.removes else None),
         ("Environments", [m.where(e) for e in spec.environments]),
         ("Release", _brings(change, m)),
+        *(
+            (f"{fate.release} in {fate.environment}", fate.explain(m.zone))
+            for fate in m.fates.of_change(change)
+            if fate.is_taken_back
+        ),
         # Nobody can approve afterwards what was changed without permission: it is reviewed.
         ("Approvals", status.approvals_summary if spec.unauthorized is None else None),
         ("Open", without_commands(status.waits_for)),

@@ -1,7 +1,7 @@
 """The history of an environment: requirements, deployments, changes, and freezes."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime, tzinfo
 from typing import Final
 
@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount, find
 from lockflight.api.environment import ChangeControl, Environment, Item, TargetStatus
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import (
     MEANING,
@@ -38,11 +38,13 @@ from lockflight.insight.documents.model import (
 from lockflight.insight.documents.rules import changed_rules, rules_of_environment
 from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.population import recorded_changes
+from lockflight.insight.views.board import running_version
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.policy.approvals.evidence import required_evidence
 from lockflight.policy.approvals.required import baseline_for_tier
-from lockflight.policy.delivery import ENDS, End, change_type, has_failed
+from lockflight.policy.delivery import ENDS, End, change_type, failed_deployments
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.environments.fates import Fate
 
 _CARRIED_OUT: Final = (ChangePhase.IMPLEMENT, ChangePhase.REVIEW, ChangePhase.CLOSED)
 
@@ -75,6 +77,7 @@ def environment_history(environment: Environment, m: Material, start: datetime |
         section("Requirements", _summary(environment, m), *_items(environment)),
         section("Who has access", _access(environment)),
         section("Running releases", _running(environment)),
+        _taken_back(name, m, inside),
         section("Figures", _figures(promotions, unauthorized, m)),
         section(
             "Deployments", deployments(m, promotions, "Nothing was deployed in this period."), artifacts(promotions)
@@ -212,7 +215,8 @@ def _access(environment: Environment) -> Block | None:
 def _running(environment: Environment) -> Block:
     def state(target: TargetStatus) -> str:
         drifted = any(row.namespace == target.namespace for row in drift_in(environment, target.application))
-        return f"{target.state}, changed by hand" if drifted else target.state
+        text = running_version(target) if target.components else target.state
+        return f"{text}, changed by hand" if drifted else text
 
     rows = [
         (t.application, t.version, t.release, t.namespace, state(t), t.deployed_at, t.verified_at, t.digest)
@@ -220,6 +224,18 @@ def _running(environment: Environment) -> Block:
     ]
     headers = ("Application", "Version", "Release", "Namespace", "State", "Deployed", "Verified", "Digest")
     return table(headers, rows, "Nothing is running.")
+
+
+def _taken_back(environment: str, m: Material, inside: Callable[[datetime], bool]) -> Section | None:
+    """What was rolled back or removed in the period, even if it was deployed before."""
+    fates = (fate for fate in m.fates.setbacks_in(m.stack, environment) if inside(fate.at))
+    rows = [(m.version(fate.release), fate.describe(m.zone), fate.reason, _name_of_end(fate)) for fate in fates]
+    headers = ("Release", "What happened", "Reason", "By promotion")
+    return section("Rolled back or removed", table(headers, rows, "")) if rows else None
+
+
+def _name_of_end(fate: Fate) -> str | None:
+    return fate.ended_by.metadata.name if fate.ended_by is not None else None
 
 
 def _drift(environment: Environment) -> tuple[Block | None, Block | None]:
@@ -240,12 +256,19 @@ def _drift(environment: Environment) -> tuple[Block | None, Block | None]:
 def _figures(promotions: Sequence[Promotion], unauthorized: Sequence[ChangeRequest], m: Material) -> Facts:
     started = [p for p in promotions if began(p) is not None]
     types = [change_type(p, m.change(p.status.change)) for p in started]
-    ends = [ENDS[phase] for p in started if (phase := p.status.phase) and phase.final and not has_failed(p)]
+    actions = [p.spec.action for p in started]
+    changes = {change.metadata.name: change for change in m.changes}
+    deployed = [p for p in started if p.spec.action is Action.DEPLOY]
+    failed = failed_deployments(started, changes, m.fates)
+    others = (p.status.phase for p in deployed if p.metadata.uid not in failed)
+    ends = [ENDS[phase] for phase in others if phase and phase.final]
     return facts(
-        ("Deployments started", len(started)),
+        ("Deployments started", len(deployed)),
         ("Succeeded", ends.count(End.SUCCESS)),
-        ("Failed or rolled back", sum(map(has_failed, started))),
+        ("Failed or rolled back", len(failed)),
         ("Ended unfinished", len(ends) - ends.count(End.SUCCESS) or None),
+        ("Rollbacks started", actions.count(Action.ROLLBACK) or None),
+        ("Removals started", actions.count(Action.REMOVE) or None),
         *((f"Under {kind.value} changes", sum(t is kind for t in types)) for kind in ChangeType),
         ("Ended before they started", sum(_gave_up(p) for p in promotions)),
         ("Unauthorized changes found", len(unauthorized)),

@@ -17,6 +17,7 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.insight.population import HEADERS, people
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.tickets import relayed_from
+from lockflight.policy.environments.fates import Fates
 
 NOTHING: Final = "-"
 _UTC: Final = ZoneInfo("UTC")
@@ -225,10 +226,15 @@ class Material:
     unread: Sequence[str] = ()
     """The objects that could not be read, such as "the freezes in lockflight-system"."""
     tiers: Mapping[str, str] = field(init=False)
+    others: Sequence[Release | Promotion | ChangeRequest] = ()
+    """Objects that the document is not about. They tell what became of its releases."""
+    fates: Fates = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         """Build the lookup tables."""
         object.__setattr__(self, "tiers", {e.metadata.name: e.spec.tier.value for e in self.environments})
+        objects = (*self.others, *self.environments, *self.releases, *self.promotions, *self.changes)
+        object.__setattr__(self, "fates", Fates(objects))
 
     @property
     def subtitle(self) -> str:
@@ -288,10 +294,13 @@ def deployments(material: Material, promotions: Iterable[Promotion], empty: str)
             p.status.change,
             kind_of(material.change(p.status.change)),
             "Failed its watch period" if failed_watch(p) else (p.status.phase or Phase.WAITING).value,
+            fate.describe(material.zone) if (fate := material.fates.of_promotion(p)) else None,
         )
         for p in in_order(promotions)
     ]
-    headers = ("Promotion", "Release", "Environment", "Action", "Began", "Ended", "Change", "Type", "Outcome")
+    headers = (
+        "Promotion", "Release", "Environment", "Action", "Began", "Ended", "Change", "Type", "Outcome", "Since then",
+    )  # fmt: skip
     return table(headers, rows, empty)
 
 

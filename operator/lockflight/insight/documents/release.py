@@ -1,6 +1,6 @@
 """The release note: scope, components, and deployments of a release."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Promotion
@@ -33,6 +33,7 @@ from lockflight.insight.documents.sources import about_release
 from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.views.wording import at
 from lockflight.policy.approvals.failures import describe_replacement, replaced_failures
+from lockflight.policy.environments.fates import Fate
 
 
 def release_note(release: Release, m: Material) -> Document:
@@ -76,13 +77,15 @@ def release_note(release: Release, m: Material) -> Document:
 def _summary(release: Release, m: Material) -> Facts:
     spec, status = release.spec, release.status
     back_merge = status.back_merge
+    fates = (m.fates.of_release(m.stack, release.metadata.name, each.metadata.name) for each in m.environments)
     return facts(
         ("Application", spec.application),
         ("Version", spec.version),
         ("Type", kind_of_release(release)),
         ("Based on", spec.based_on.name if spec.based_on else None),
         ("Contains the hotfixes", spec.includes),
-        ("Runs in", [m.where(e.metadata.name) for e in m.environments if _runs(e.status.targets, release)]),
+        ("Runs in", [_where_it_runs(fate, m) for fate in fates if fate is not None and fate.runs]),
+        *_setbacks(release, m),
         ("Train", [f"{t.name} ({t.calendar}), production from {at(t.production, m.zone)}" for t in status.trains]),
         ("Missed trains", [name for t in status.trains for name in t.missed]),
         ("On hold", release.hold.reason if release.hold else None),
@@ -94,8 +97,22 @@ def _summary(release: Release, m: Material) -> Facts:
     )
 
 
-def _runs(targets: Sequence[object], release: Release) -> bool:
-    return any(getattr(t, "release", None) == release.metadata.name for t in targets)
+def _where_it_runs(fate: Fate, m: Material) -> str:
+    clusters = fate.still_runs_in or fate.clusters
+    return (
+        m.where(fate.environment)
+        + " in part" * fate.is_partial
+        + (f" only in {', '.join(clusters)}" if clusters else "")
+    )
+
+
+def _setbacks(release: Release, m: Material) -> Iterator[tuple[str, str]]:
+    """Each time that it was rolled back or removed."""
+    for name in (each.metadata.name for each in m.environments):
+        current = m.fates.of_release(m.stack, release.metadata.name, name)
+        for fate in m.fates.setbacks(m.stack, release.metadata.name, name):
+            is_current = current is not None and current.ended_by is fate.ended_by
+            yield f"In {name}" if is_current else f"Earlier in {name}", fate.explain(m.zone)
 
 
 def _scope(release: Release) -> Block:
@@ -182,11 +199,16 @@ def _beside(release: Release) -> Block | None:
 def _passages(release: Release, m: Material) -> Block:
     order = {e.metadata.name: (e.spec.tier.rank, e.metadata.name) for e in m.environments}
     rows = [
-        (m.where(p.name), p.deployed_at, p.verified_at, passed, p.longest_soak, p.running_since, p.digest)
+        (m.where(p.name), p.deployed_at, p.verified_at, passed, since_then, p.longest_soak, p.running_since, p.digest)
         for p in sorted(release.status.environments, key=lambda p: order.get(p.name, (99, p.name)))
         for passed in ["no: it failed its watch period" if p.unhealthy else p.signed_off_at]
+        for fate in [m.fates.of_release(m.stack, release.metadata.name, p.name)]
+        for since_then in [fate.describe(m.zone) if fate else None]
     ]
-    headers = ("Environment", "Deployed", "Verified", "Passed", "Longest time in operation", "Running since", "Digest")
+    headers = (
+        "Environment", "Deployed", "Verified", "Passed", "Since then", "Longest time in operation", "Running since",
+        "Digest",
+    )  # fmt: skip
     return table(headers, rows, "It has not been deployed to any environment yet.")
 
 

@@ -62,7 +62,7 @@ def about_release(m: Material, release: str) -> Material:
         return change.spec.release == release or any((row.stack, row.name) == (m.stack, release) for row in bulk)
 
     promotions = [p for p in m.promotions if p.spec.release_ref.name == release]
-    return replace(m, promotions=promotions, changes=[c for c in m.changes if brings_it(c)])
+    return _narrowed(m, promotions, [c for c in m.changes if brings_it(c)])
 
 
 def about_environment(m: Material, environment: str, since: datetime) -> Material:
@@ -74,4 +74,10 @@ def about_environment(m: Material, environment: str, since: datetime) -> Materia
     promotions = [p for p in m.promotions if p.spec.environment_ref.name == environment and is_recent(p)]
     used = {c.metadata.uid for p in promotions if (c := m.change(p.status.change)) is not None}
     changes = [c for c in m.changes if environment in c.spec.environments and (c.metadata.uid in used or is_recent(c))]
-    return replace(m, promotions=promotions, changes=changes)
+    return _narrowed(m, promotions, changes)
+
+
+def _narrowed(m: Material, promotions: Sequence[Promotion], changes: Sequence[ChangeRequest]) -> Material:
+    return replace(
+        m, promotions=promotions, changes=changes, others=(*m.others, *m.releases, *m.promotions, *m.changes)
+    )

@@ -2,8 +2,8 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
-from typing import Final
+from dataclasses import dataclass, field, replace
+from typing import Final, TypeVar
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
@@ -14,8 +14,13 @@ from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.drift import drift_in
+from lockflight.insight.views.headline import describe_not_yet
+from lockflight.insight.views.unpromoted import Unpromoted, find_unpromoted
+from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.environments.running import describe_components
 from lockflight.policy.environments.waves import is_in_all_clusters
+
+T = TypeVar("T", Environment, Release, Promotion)
 
 WITHOUT_SUCCESS: Final = {
     Phase.REJECTED.value: "rejected",
@@ -72,11 +77,22 @@ class Cell:
     """Whether somebody has changed what runs there by hand."""
     targets: tuple[TargetStatus, ...] = ()
     """What runs in each cluster. ``runs`` is the first of them."""
+    setback: Fate | None = None
+    """The release that was rolled back or removed there, until another deployment comes."""
+    unpromoted: tuple[Unpromoted, ...] = ()
 
     @property
     def text(self) -> str:
         """The cell in one line."""
-        return (" ".join(part.text for part in self.parts) or "-") + (" (drift)" if self.drifted else "")
+        texts = [part.text for part in self.parts] or ["-"]
+        if self.setback is not None:
+            verb = "removed" if self.setback.state is State.REMOVED else "rolled back"
+            where = f" in {', '.join(self.setback.clusters)}" if self.setback.clusters else ""
+            texts.append(f"({self.setback.version} {verb}{where})")
+        texts += [
+            f"({each.version} {'skipped' if each.lower_than else 'ready to promote'})" for each in self.unpromoted
+        ]
+        return " ".join(texts) + (" (drift)" if self.drifted else "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +109,8 @@ class Stack:
     """Promotions with the action Rollback that have succeeded."""
     watched: tuple[PromotionOverview, ...] = ()
     """Promotions that have succeeded, and whose watch period is running, has failed, or had gaps."""
+    fates: Fates = field(default_factory=Fates, compare=False, repr=False)
+    unpromoted: tuple[Unpromoted, ...] = ()
 
     @property
     def applications(self) -> tuple[str, ...]:
@@ -121,7 +139,22 @@ class Stack:
         }
         for key, each in unknown.items():
             cells[key] = replace(cells[key], parts=(Part(describe_unknown(each)), *cells[key].parts))
+        for key, fate in self.setbacks().items():
+            cells[key] = replace(cells.get(key) or Cell(None, ()), setback=fate)
+        shown = {each.metadata.name for each in self.environments}
+        for waiting in (each for each in self.unpromoted if each.environment in shown):
+            cell = cells.get(key := (waiting.application, waiting.environment)) or Cell(None, ())
+            cells[key] = replace(cell, unpromoted=(*cell.unpromoted, waiting))
         return cells
+
+    def setbacks(self) -> Mapping[tuple[str, str], Fate]:
+        """By application and environment: what was rolled back or removed, unless another deployment has come."""
+        names = {each.metadata.name for each in self.environments}
+        return {
+            (application, environment): fate
+            for application, environment in self.fates.places_with_setbacks(self.name)
+            if environment in names and (fate := self.fates.last_setback(self.name, application, environment))
+        }
 
     def dump(self) -> dict[str, object]:
         """The stack as data for programs."""
@@ -142,6 +175,8 @@ class Stack:
             "applications": list(self.applications),
             "promotions": [_dump(m) for m in by_name(self.moving)],
             "withoutSuccess": [_dump(m) for m in by_name(self.turned_away)],
+            **({"takenBack": [fate.dump() for fate in fates.values()]} if (fates := self.setbacks()) else {}),
+            **({"unpromoted": [each.dump() for each in self.unpromoted]} if self.unpromoted else {}),
         }
 
 
@@ -149,31 +184,35 @@ def stacks(
     environments: Iterable[Environment], releases: Iterable[Release], promotions: Iterable[Promotion]
 ) -> tuple[Stack, ...]:
     """All stacks that have an environment, by name."""
-    cell_keys, own, releases_of_stack = (
-        defaultdict[str, list[Environment]](list),
-        defaultdict[str, dict[str, Release]](dict),
-        defaultdict[str, list[PromotionOverview]](list),
-    )
-    for environment in environments:
-        cell_keys[environment.metadata.namespace].append(environment)
-    for release in releases:
-        own[release.metadata.namespace][release.metadata.name] = release
-    for promotion in promotions:
-        stack = promotion.metadata.namespace
-        releases_of_stack[stack].append(overview(promotion, own[stack].get(promotion.spec.release_ref.name)))
+    environments_of, releases_of, promotions_of = _by_stack(environments), _by_stack(releases), _by_stack(promotions)
     return tuple(
-        Stack(
-            name,
-            ordered(cell_keys[name]),
-            tuple(
-                m for m in releases_of_stack[name] if not (m.promotion.status.phase and m.promotion.status.phase.final)
-            ),
-            _unsuccessful(releases_of_stack[name]),
-            tuple(own[name].values()),
-            tuple(m for m in releases_of_stack[name] if _is_rollback(m.promotion)),
-            tuple(m for m in releases_of_stack[name] if _is_watched(m.promotion)),
-        )
-        for name in sorted(cell_keys)
+        _stack(name, ordered(environments_of[name]), releases_of[name], promotions_of[name])
+        for name in sorted(environments_of)
+    )
+
+
+def _by_stack(objects: Iterable[T]) -> defaultdict[str, list[T]]:
+    by_stack = defaultdict[str, list[T]](list)
+    for each in objects:
+        by_stack[each.metadata.namespace].append(each)
+    return by_stack
+
+
+def _stack(
+    name: str, environments: tuple[Environment, ...], releases: Sequence[Release], promotions: Sequence[Promotion]
+) -> Stack:
+    by_name = {release.metadata.name: release for release in releases}
+    overviews = [overview(promotion, by_name.get(promotion.spec.release_ref.name)) for promotion in promotions]
+    return Stack(
+        name,
+        environments,
+        tuple(each for each in overviews if not (each.promotion.status.phase and each.promotion.status.phase.final)),
+        _unsuccessful(overviews),
+        tuple(by_name.values()),
+        tuple(each for each in overviews if _is_rollback(each.promotion)),
+        tuple(each for each in overviews if _is_watched(each.promotion)),
+        Fates((*environments, *releases, *promotions)),
+        tuple(find_unpromoted(environments, releases, promotions)),
     )
 
 
@@ -250,6 +289,8 @@ def _cell(
     if runs:
         awaits = next((m for m in moving if m.promotion.metadata.uid == brought_by), None)
         parts.append(Part(f"{versions}{'?' if awaits else ''}", awaits))
+        if awaits and (answer := describe_not_yet(awaits.promotion)):
+            parts.append(Part(f"({answer})"))
     parts += [
         Part(f"→{m.version}{_ACTIONS.get(m.promotion.spec.action, '')}", m)
         for m in moving

@@ -1,13 +1,15 @@
 """A month of the release calendar."""
 
 import calendar as months
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from lockflight.policy.calendar.schedule import Entry, EntryKind
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.policy.calendar.schedule import Entry, EntryKind, Schedule, change_uid
+from lockflight.policy.environments.fates import Fates
 
 MARKS: Final = {
     EntryKind.CUT_OFF: "C",
@@ -38,6 +40,22 @@ class Day:
         """One letter for each sort of entry, as in ``LEGEND``."""
         touching = {MARKS[e.kind] for e in self.entries if e.kind in MARKS}
         return "".join(marker for marker in MARKS.values() if marker in touching)
+
+
+def with_setbacks(schedule: Schedule, changes: Iterable[ChangeRequest], fates: Fates, zone: ZoneInfo) -> Schedule:
+    """The schedule, in which the title of a change says so if its release was rolled back or removed."""
+    by_uid = {change_uid(change): change for change in changes}
+
+    def told(entry: Entry) -> Entry:
+        deployed = fates.of_change(by_uid[entry.uid]) if entry.uid in by_uid else ()
+        setbacks = [
+            f"{fate.release} in {fate.environment}: {fate.describe(zone)}" if len(deployed) > 1 else fate.describe(zone)
+            for fate in deployed
+            if fate.is_taken_back
+        ]
+        return replace(entry, title=f"{entry.title} ({'; '.join(setbacks)})") if setbacks else entry
+
+    return replace(schedule, entries=tuple(map(told, schedule.entries)))
 
 
 def weeks(entries: Sequence[Entry], zone: ZoneInfo, month: date) -> list[list[Day | None]]:

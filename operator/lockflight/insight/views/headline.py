@@ -1,6 +1,6 @@
 """What a promotion is waiting for, or how it ended, in a few words. Made from reasons and data, never from messages."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta, tzinfo
 from enum import StrEnum
@@ -11,8 +11,9 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.canaries import CanaryState
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount, find
-from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
+from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion, SignOff
 from lockflight.policy.changes.lifecycle import roles_asked
+from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.terms.verdicts import NamedVerdict
 
 
@@ -260,23 +261,35 @@ _WATCHED: Final = {
     AnalysisState.INCONCLUSIVE: Headline("Watch had gaps", Tone.QUIET),
 }
 """The states of a watch period that say more than "Passed"."""
+_TONE_OF_STATE: Final = {State.RUNS: Tone.GOOD, State.ROLLED_BACK: Tone.ROLLBACK, State.BACKED_OUT: Tone.BAD}
 _CONSEQUENCES: Final = (reasons.PLAN_MISSING, reasons.SECRETS_NOT_READ)
 """Reasons whose cause is in another gate."""
 _ACRONYMS: Final = frozenset({"cab", "ecab", "qa", "uat", "sre", "dba", "ciso"})
+_ATTESTS: Final = "attest on evidencetypes/"
 _MONTHS_WITHOUT_YEAR: Final = timedelta(days=300)
 
 
-def headline(promotion: Promotion, now: datetime, zone: tzinfo, changes: Iterable[ChangeRequest] = ()) -> Headline:
-    """The one thing to know about a promotion. With its change among ``changes``, missing approvals are counted."""
+def headline(
+    promotion: Promotion,
+    now: datetime,
+    zone: tzinfo,
+    changes: Iterable[ChangeRequest] = (),
+    fate: Fate | None = None,
+) -> Headline:
+    """The one thing to know about a promotion. With its change among ``changes``, missing approvals are counted.
+
+    ``fate`` is what became of it. If its release was taken back, that matters more than how it ended.
+    """
     status = promotion.status
     if status.phase is None:
         return Headline("Not processed yet", Tone.TIME)
     if status.phase.final:
-        return _ended(promotion)
+        is_news = fate is not None and fate.is_taken_back and status.phase is not Phase.ROLLED_BACK
+        return fate_headline(fate, now, zone) if fate is not None and is_news else _ended(promotion, fate)
     if status.phase.executing:
         return _executing(promotion)
     if status.phase is Phase.AWAITING_SIGN_OFF:
-        return Headline(needs(status.missing_sign_offs or (), "sign-off"), Tone.PEOPLE)
+        return Headline(describe_not_yet(promotion) or needs(status.missing_sign_offs or (), "sign-off"), Tone.PEOPLE)
     if status.phase is Phase.AWAITING_VERIFICATION:
         pending = [row.name for row in status.verification if row.role and not row.done]
         return Headline(f"Needs {pending[0]} result" if len(pending) == 1 else "Needs test results", Tone.PEOPLE)
@@ -284,6 +297,50 @@ def headline(promotion: Promotion, now: datetime, zone: tzinfo, changes: Iterabl
     if gates:
         return gate_headline(gates[0], now, zone, change_waited_for(promotion, changes))
     return BY_REASON.get(_reason(promotion), Headline("Waiting", Tone.TIME))
+
+
+def fate_headline(fate: Fate, now: datetime, zone: tzinfo) -> Headline:
+    """What became of a release."""
+    return Headline(fate.describe(zone, now), _TONE_OF_STATE.get(fate.state, Tone.QUIET))
+
+
+def since_then(promotion: Promotion, fates: Fates, zone: tzinfo | None, now: datetime | None = None) -> Iterator[str]:
+    """What a promotion has taken back, what became of it, and each other time that its release was taken back."""
+    stack, spec = promotion.metadata.namespace, promotion.spec
+    own, undone = fates.of_promotion(promotion), fates.undone_by(promotion)
+    yield from (f"{fate.version}: {fate.explain(zone, now)}" for fate in undone if fate != own)
+    if own is not None and (own.is_taken_back or own.clusters):
+        yield own.explain(zone, now)
+    place = stack, spec.release_ref.name, spec.environment_ref.name
+    told = [fate.ended_by for fate in (own, *undone) if fate is not None and fate.is_taken_back]
+    others = (fate for fate in fates.setbacks(*place) if fate.ended_by not in told)
+    yield from (f"Another deployment of {fate.version} here: {fate.explain(zone, now)}" for fate in others)
+    current = fates.of_release(*place)
+    if own is not None and own.is_taken_back and not own.runs and current is not None and current.runs:
+        yield f"{current.version} runs in {current.environment} now, from another promotion"
+
+
+def not_yet(promotion: Promotion) -> list[SignOff]:
+    """The answers "not yet" that stand: each is its author's last, in a role whose sign-off is still missing."""
+    status = promotion.status
+    if status.phase is not Phase.AWAITING_SIGN_OFF:
+        return []
+    missing = {need.role for need in status.missing_sign_offs or ()}
+    last = {(entry.by, entry.role): entry for entry in status.sign_offs}
+    return [entry for entry in last.values() if entry.choice == "Deferred" and (entry.role in missing or not missing)]
+
+
+def describe_not_yet(promotion: Promotion) -> str:
+    """Such as "QA: not yet"; empty if nobody has said so."""
+    roles = ", ".join(dict.fromkeys(role_name(entry.role) for entry in not_yet(promotion)))
+    return f"{roles[0].upper()}{roles[1:]}: not yet" if roles else ""
+
+
+def who_acts(who: str) -> str:
+    """Forecasts name some people by a permission, or by what they have to lift. Empty if it only takes time."""
+    if who.startswith(_ATTESTS):
+        return f"whoever attests {who.removeprefix(_ATTESTS)}"
+    return {"freeze": "whoever may lift the freeze", "clock": ""}.get(who, role_name(who))
 
 
 def closed_gates(promotion: Promotion) -> list[GateStatus]:
@@ -412,13 +469,14 @@ def _executing(promotion: Promotion) -> Headline:
     return Headline(f"{text}, cluster {wave} of {len(status.waves)}" if wave else text, Tone.BUSY)
 
 
-def _ended(promotion: Promotion) -> Headline:
+def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
     status = promotion.status
     tested = any(row.state == "Failed" for row in status.verification)
     match status.phase:
         case Phase.SUCCEEDED if promotion.spec.action is Action.ROLLBACK:
             by_program = (promotion.metadata.creator or "").startswith("system:serviceaccount:")
-            return Headline("Automatic rollback" if by_program else "Manual rollback", Tone.ROLLBACK)
+            is_automatic = by_program or (fate is not None and fate.came_automatically)
+            return Headline("Automatic rollback" if is_automatic else "Manual rollback", Tone.ROLLBACK)
         case Phase.SUCCEEDED if status.watch is not None and status.watch.state in _WATCHED:
             return _WATCHED[status.watch.state]
         case Phase.SUCCEEDED:

@@ -16,9 +16,10 @@ from lockflight.api.environment_rules import DriftState
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.insight.views.board import Cell, PromotionOverview, Stack, describe_unknown
-from lockflight.insight.views.headline import BY_REASON, Headline, Tone, day_or_time, headline
+from lockflight.insight.views.headline import BY_REASON, Headline, Tone, day_or_time, fate_headline, headline
 from lockflight.policy.calendar.windows import Target, freeze_selects
 from lockflight.policy.environments.effective import upstream_environments
+from lockflight.policy.environments.fates import State
 from lockflight.policy.environments.waves import current_cluster
 
 _URGENCY: Final = {tone: rank for rank, tone in enumerate(Tone)}
@@ -42,6 +43,12 @@ class Note:
     promotion: PromotionOverview | None = None
     is_incoming: bool = False
     """Whether it is about another version than the one that runs."""
+    release: str = ""
+    """The release that it is about, if that has no promotion that says more."""
+    version: str = ""
+    """The version of that release."""
+    is_settled: bool = False
+    """Whether it is no reason to look, like a removal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +95,9 @@ class Place:
     @property
     def urgency(self) -> int:
         """0: something went wrong. 1: something is on its way, or worth knowing. 2: quiet."""
-        return 2 if not self.notes else 0 if self.notes[0].headline.tone in _TROUBLE else 1
+        if all(note.is_settled for note in self.notes):
+            return 2
+        return 0 if self.notes[0].headline.tone in _TROUBLE else 1
 
 
 def _verification(target: TargetStatus) -> Headline:
@@ -138,7 +147,9 @@ class Pipeline:
             )
             if current_cluster(promotion) in lost:
                 return BY_REASON[reasons.CLUSTER_NOT_READY]
-        return headline(promotion, self.now, self.zone, self.changes)
+        has_ended = promotion.status.phase is not None and promotion.status.phase.final
+        fate = self.stack.fates.of_promotion(promotion) if has_ended else None
+        return headline(promotion, self.now, self.zone, self.changes, fate)
 
     def _notes(self, application: str, environment: Environment, cell: Cell) -> Iterator[Note]:
         running = {target.promotion_uid for target in cell.targets}
@@ -161,9 +172,15 @@ class Pipeline:
         yield from map(Note, dict.fromkeys(state for state in states if state.tone is not Tone.GOOD))
         if cell.drifted:
             yield Note(Headline("Drift: changed by hand", Tone.DRIFT))
-        for ended in (*self.stack.rollbacks, *self.stack.watched):
+        for ended in (*(() if cell.setback else self.stack.rollbacks), *self.stack.watched):
             if ended.promotion.metadata.uid in running:
                 yield Note(self.headline(ended.promotion), ended)
+        if (fate := cell.setback) is not None:
+            told, is_removed = fate_headline(fate, self.now, self.zone), fate.state is State.REMOVED
+            yield Note(told, release=fate.release, version=fate.version, is_settled=is_removed)
+        for each in cell.unpromoted:
+            told = Headline(each.text, Tone.QUIET if each.lower_than else Tone.PEOPLE)
+            yield Note(told, is_incoming=not each.lower_than, release=each.release, version=each.version)
         own = (environment.spec.applications or {}).get(application)
         if own is not None and own.hold is not None and all(note.headline.tone is not Tone.HELD for note in notes):
             yield Note(Headline("Application on hold", Tone.HELD))

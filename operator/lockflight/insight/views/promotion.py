@@ -22,6 +22,7 @@ from lockflight.policy.approvals.coverage import describe_versions
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.approvals.failures import describe_replacement, replaced_results
 from lockflight.policy.changes.removals import describe_removals
+from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
@@ -293,9 +294,13 @@ def sorted_gates(gates: Sequence[GateStatus]) -> list[GateStatus]:
     return sorted(gates, key=lambda g: _ORDER.index(g.outcome))
 
 
-def title(promotion: Promotion) -> str:
-    """Name and phase."""
+def title(promotion: Promotion, fate: Fate | None = None) -> str:
+    """Name and phase. ``fate`` is what became of it."""
     phase = promotion.status.phase or Phase.WAITING
+    if phase is Phase.SUCCEEDED and fate is not None and fate.is_taken_back:
+        return (
+            f"{promotion.metadata.name}: {'Rolled back' if fate.is_rolled_back else 'Removed'} after it had succeeded"
+        )
     is_outdated = phase is Phase.SUCCEEDED and failed_watch(promotion) is not None
     return f"{promotion.metadata.name}: {'Failed its watch period' if is_outdated else phase.value}"
 

@@ -1,7 +1,7 @@
 """The timeline of a release: what happened since its creation, and the forecast for the rest."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Final, Literal
 
@@ -11,9 +11,10 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.insight.stack_objects import StackObjects
-from lockflight.insight.views.headline import Headline, Tone, role_name, verdict_headline
+from lockflight.insight.views.headline import Headline, Tone, fate_headline, not_yet, verdict_headline, who_acts
 from lockflight.insight.views.pipeline import Pipeline
 from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.environments.fates import Fate, State
 from lockflight.policy.forecast.path import PathStage, forecast_path
 from lockflight.policy.terms.verdicts import NamedVerdict
 
@@ -23,7 +24,6 @@ _DELAYS: Final = {
     reasons.FREEZE: "freeze",
     reasons.CHANGE_WINDOW: "change window",
 }
-_ATTESTS: Final = "attest on evidencetypes/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +49,8 @@ class Step:
     bars: tuple[Bar, ...] = ()
     is_running: bool = False
     """Whether ``at`` is the start of a deployment that has not passed yet."""
+    notes: tuple[str, ...] = ()
+    """What else to know: why it was rolled back, whether it still runs, and what happened to it before."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,11 +87,14 @@ def timeline(pipeline: Pipeline, objects: StackObjects, release: Release, promot
     for environment in environments:
         name = environment.metadata.name
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
+        fate = pipeline.stack.fates.of_release(pipeline.stack.name, release.metadata.name, name)
         if _is_on_the_way(environment) or name in passages or promotion is not None:
             upstream = (passages.get(each) for each in objects.effective_environments[name].promotes_from)
             passed = [each.signed_off_at if each else None for each in upstream]
             reached = None if None in passed else max(filter(None, passed), default=created)
-            steps.append(_step(pipeline, name, reached, passages.get(name), promotion, stage=stages.get(name)))
+            stay = _Stay(name, passages.get(name), promotion, fate)
+            step = _step(pipeline, stay, reached, stages.get(name))
+            steps.append(replace(step, notes=tuple(_notes(pipeline, release, stay))))
     return Timeline(release, created, pipeline.now, tuple(steps))
 
 
@@ -104,8 +109,50 @@ def progress(pipeline: Pipeline, release: Release, promotions: Iterable[Promotio
     passages, row = passages_of(release), list[Headline | None]()
     for name in (environment.metadata.name for environment in pipeline.stack.environments):
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
-        row.append(_state(pipeline, passages.get(name), promotion))
+        fate = pipeline.stack.fates.of_release(pipeline.stack.name, release.metadata.name, name)
+        row.append(_state(pipeline, _Stay(name, passages.get(name), promotion, fate)))
     return row
+
+
+def earlier_setbacks(pipeline: Pipeline, release: Release, environment: str) -> list[Fate]:
+    """Each time that a release was taken back, except the one that its state there is about."""
+    place = pipeline.stack.name, release.metadata.name, environment
+    fate, setbacks = pipeline.stack.fates.of_release(*place), pipeline.stack.fates.setbacks(*place)
+    is_on_its_way = any(
+        (each.promotion.spec.release_ref.name, each.environment) == place[1:]
+        and each.promotion.spec.action is Action.DEPLOY
+        for each in pipeline.stack.moving
+    )
+    is_told = fate is not None and fate.is_taken_back and not is_on_its_way
+    return [each for each in setbacks if not (is_told and fate is not None and each.ended_by is fate.ended_by)]
+
+
+@dataclass(frozen=True, slots=True)
+class _Stay:
+    """What is known of a release in one environment."""
+
+    environment: str
+    passage: Passage | None
+    promotion: Promotion | None
+    """The open deployment, or else the last one."""
+    fate: Fate | None
+
+    @property
+    def setback(self) -> Fate | None:
+        """That it was taken back, unless it is on its way again."""
+        is_on_its_way = self.promotion is not None and _is_open(self.promotion)
+        return self.fate if self.fate is not None and self.fate.is_taken_back and not is_on_its_way else None
+
+
+def _notes(pipeline: Pipeline, release: Release, stay: _Stay) -> Iterator[str]:
+    zone, now, fate = pipeline.zone, pipeline.now, stay.fate
+    for answer in not_yet(stay.promotion) if stay.promotion is not None else ():
+        yield f"{answer.by}: {answer.comment or 'not yet'}"
+    if stay.setback is not None and stay.setback.reason:
+        yield f"Reason: {stay.setback.reason}"
+    if fate is not None and not fate.is_taken_back:
+        yield fate.describe(zone, now)
+    yield from (f"Earlier: {each.explain(zone, now)}" for each in earlier_setbacks(pipeline, release, stay.environment))
 
 
 def _is_on_the_way(environment: Environment) -> bool:
@@ -121,7 +168,15 @@ def _is_open(promotion: Promotion) -> bool:
     return not (promotion.status.phase and promotion.status.phase.final)
 
 
-def _state(pipeline: Pipeline, passage: Passage | None, promotion: Promotion | None) -> Headline | None:
+def _state(pipeline: Pipeline, stay: _Stay) -> Headline | None:
+    passage, promotion, fate = stay.passage, stay.promotion, stay.fate
+    if fate is not None and fate.is_taken_back:
+        if promotion is not None and _is_open(promotion):
+            return pipeline.headline(promotion)
+        # A deployment that has backed out by itself says what failed.
+        if fate.state is State.BACKED_OUT and fate.promotion is not None and fate.promotion is fate.ended_by:
+            return pipeline.headline(fate.promotion)
+        return fate_headline(fate, pipeline.now, pipeline.zone)
     if passage is not None and passage.withdrawn is not None:
         return Headline("Sign-off withdrawn", Tone.BAD)
     if passage is not None and passage.unhealthy is not None and promotion is None:
@@ -133,23 +188,17 @@ def _state(pipeline: Pipeline, passage: Passage | None, promotion: Promotion | N
     return Headline("Deployed, not passed", Tone.QUIET) if passage is not None else None
 
 
-def _step(
-    pipeline: Pipeline,
-    name: str,
-    reached: datetime | None,
-    passage: Passage | None,
-    promotion: Promotion | None,
-    *,
-    stage: PathStage | None,
-) -> Step:
+def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: PathStage | None) -> Step:
     """``reached`` is when the release had passed everything upstream."""
-    state, now = _state(pipeline, passage, promotion), pipeline.now
+    name, passage, state, now = stay.environment, stay.passage, _state(pipeline, stay), pipeline.now
+    promotion = (stay.setback.promotion if stay.setback else None) or stay.promotion
     status = promotion.status if promotion is not None else None
     requested = reached or (promotion.metadata.creation_timestamp if promotion is not None else None)
     started = status.execution.started_at if status and status.execution else passage.deployed_at if passage else None
     if state is not None and (state.tone is Tone.GOOD or promotion is None or not _is_open(promotion)):
         passed = passage.signed_off_at if passage is not None and passage.signed else None
-        ended = passed or (status.finished_at if status else None) or started
+        taken_back = stay.setback.at if stay.setback else None
+        ended = taken_back or passed or (status.finished_at if status else None) or started
         return Step(name, state, ended, promotion=promotion, bars=_past(requested, started, ended))
     bars = _past(requested, started, now)
     if state is not None and status is not None and status.phase not in (None, Phase.WAITING, Phase.ON_HOLD):
@@ -197,17 +246,10 @@ def _not_coming(pipeline: Pipeline, stage: PathStage | None) -> Headline:
 def _conditions(stage: PathStage) -> str:
     """What the forecast waits for, and who has to act."""
     delays = _unique(_DELAYS.get(delay.gate, f"gate {delay.gate}") for delay in stage.delays)
-    people = _unique(_in_words(row.who) for row in stage.people if row.who != "clock")
+    people = _unique(filter(None, (who_acts(each.who) for each in stage.people)))
     return " ".join(
         f"{label} {', '.join(names)}." for label, names in (("Waits for:", delays), ("To act:", people)) if names
     )
-
-
-def _in_words(who: str) -> str:
-    """Forecasts name some people by a permission, or by what they have to lift."""
-    if who.startswith(_ATTESTS):
-        return f"whoever attests {who.removeprefix(_ATTESTS)}"
-    return "whoever may lift the freeze" if who == "freeze" else role_name(who)
 
 
 def _unique(names: Iterable[str]) -> Sequence[str]:

@@ -4,13 +4,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
 from enum import StrEnum
-from functools import partial
+from functools import cached_property, partial
 from itertools import groupby
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier, find
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.reasons import CADENCE, SUCCEEDED
 from lockflight.api.release import Boarded, Release
@@ -20,6 +21,7 @@ from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
 from lockflight.policy.calendar.times import load_time_zone, read_day
 from lockflight.policy.calendar.trains import all_trains
+from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.forecast.forecast import Delay
 from lockflight.policy.forecast.outlook import Stack
 from lockflight.policy.forecast.path import PathStage, ReleasePath, forecast_path
@@ -32,14 +34,27 @@ _LISTED: Final = 400
 
 
 class Standing(StrEnum):
-    """Whether an application will go live with the train."""
+    """Whether an application will go live with the train, or what became of it. Only what runs is live."""
 
+    REPLACED = "Replaced"
+    REMOVED = "Removed"
     LIVE = "Live"
     DEPLOYING = "Deploying"
     READY = "Ready"
     ON_TRACK = "On track"
     AT_RISK = "At risk"
     MISSED = "Missed"
+    UNKNOWN = "Unknown"
+    ROLLED_BACK = "Rolled back"
+
+
+_AFTERWARDS: Final = {
+    State.REPLACED: Standing.REPLACED,
+    State.REMOVED: Standing.REMOVED,
+    State.ROLLED_BACK: Standing.ROLLED_BACK,
+    State.BACKED_OUT: Standing.ROLLED_BACK,
+    State.UNKNOWN: Standing.UNKNOWN,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +75,10 @@ class Passenger:
     """Its last promotion to production."""
     path: ReleasePath | None = field(default=None, compare=False, repr=False)
     """Its forecast; None once it has started in production."""
+    fate: Fate | None = field(default=None, compare=False, repr=False)
+    """What became of it, if it was deployed and does not simply run."""
+    earlier: tuple[Fate, ...] = field(default=(), compare=False, repr=False)
+    """Each other time that it was taken back in production."""
 
     @property
     def has_failed(self) -> bool:
@@ -146,6 +165,8 @@ def _passenger_data(row: Passenger) -> dict[str, Any]:
         "actBy": _iso(row.act_by),
         "start": _iso(row.start),
         "change": row.change,
+        **({"fate": row.fate.dump()} if row.fate else {}),
+        **({"earlier": [each.dump() for each in row.earlier]} if row.earlier else {}),
     }
 
 
@@ -191,7 +212,7 @@ def find_train(calendar: ReleaseCalendar, name: str | None, now: datetime) -> Tr
     raise NoSuchTrain(msg)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class StackContent:
     """What the view needs of one stack."""
 
@@ -201,6 +222,12 @@ class StackContent:
     promotions: Sequence[Promotion] = ()
     changes: Sequence[ChangeRequest] = ()
     freezes: Sequence[Any] = field(default=())
+    environments: Sequence[Environment] = ()
+
+    @cached_property
+    def fates(self) -> Fates:
+        """What became of its releases."""
+        return Fates((*self.environments, *self.releases, *self.promotions, *self.changes))
 
 
 def train_view(
@@ -312,10 +339,13 @@ def _passenger(
     now: datetime,
 ) -> Passenger:
     spec, promotions = release.spec, _into(content, release.metadata.name, [environment])
-    last_promotion = promotions[-1] if promotions else None
+    place = content.name, release.metadata.name, environment
+    fate = content.fates.of_release(*place)
+    last_promotion = _decisive_promotion(promotions, fate)
     phase = last_promotion.status.phase if last_promotion is not None else None
 
-    def passenger(standing: Standing, why: str, **more: Any) -> Passenger:
+    def passenger(standing: Standing, why: str, told: Fate | None = None, **more: Any) -> Passenger:
+        setbacks = content.fates.setbacks(*place)
         change = last_promotion.status.change if last_promotion is not None else None
         change = change or next((c.metadata.name for c in content.changes if _covers(c, release, environment)), None)
         return Passenger(
@@ -327,12 +357,17 @@ def _passenger(
             why,
             change=change,
             promotion=last_promotion,
+            fate=told,
+            earlier=tuple(each for each in setbacks if told is None or each.ended_by is not told.ended_by),
             **more,
         )
 
     if last_promotion is not None and phase in _DEPLOYED:
         deployed_at = last_promotion.status.deployed_at
         if deployed_at is not None and (row.name == train.name or deployed_at < train.production_until):
+            if fate is not None and not _simply_runs(fate):
+                why = fate.explain(load_time_zone(calendar.spec.time_zone))
+                return passenger(_AFTERWARDS.get(fate.state, Standing.LIVE), why, fate, start=deployed_at)
             waits = (
                 f"; {last_promotion.status.waits_for}"
                 if phase is not Phase.SUCCEEDED and last_promotion.status.waits_for
@@ -358,13 +393,28 @@ def _passenger(
         else None
     )
     if failed is not None:
-        return forecast(Standing.AT_RISK, f"the last attempt failed: {failed.message}", tasks=tasks)
+        told = fate if fate is not None and fate.ended_by is last_promotion else None
+        return forecast(Standing.AT_RISK, f"the last attempt failed: {failed.message}", told, tasks=tasks)
     if path.start is None or path.start >= train.production_until:
         return forecast(Standing.AT_RISK, _obstacle(path, train), tasks=without_deadlines)
     if not tasks:
         return forecast(Standing.READY, "nothing is missing")
     standing = Standing.AT_RISK if any(task.late for task in tasks) else Standing.ON_TRACK
     return forecast(standing, "", tasks=tasks)
+
+
+def _decisive_promotion(promotions: Sequence[Promotion], fate: Fate | None) -> Promotion | None:
+    """The last one, unless that has ended without changing what became of an earlier one that went live."""
+    last = promotions[-1] if promotions else None
+    if last is None or fate is None or not (last.status.phase and last.status.phase.final):
+        return last
+    if fate.state is State.BACKED_OUT or (fate.runs and fate.promotion is last):
+        return last
+    return next((each for each in reversed(promotions) if each.status.phase in _DEPLOYED), last)
+
+
+def _simply_runs(fate: Fate) -> bool:
+    return fate.state is State.RUNS and not fate.clusters and not fate.is_partial
 
 
 def _covers(change: ChangeRequest, release: Release, environment: str) -> bool:

@@ -34,12 +34,14 @@ class Cause:
 def cause(passenger: Passenger, train: TrainStatus, now: datetime, zone: tzinfo) -> Cause:
     """The most important cause. ``lockflight train`` lists everything that is missing."""
     path, last = passenger.path, passenger.promotion
+    if path is None and passenger.fate is not None:
+        return Cause(passenger.fate.explain(zone, now), last)
     if path is None and last is not None and passenger.standing is not Standing.MISSED:
         return Cause(headline(last, now, zone).text, last)
     if path is None or passenger.standing is Standing.MISSED:
         return Cause(passenger.why.capitalize(), last)
     if passenger.has_failed and last is not None:
-        return Cause(headline(last, now, zone).text, last)
+        return Cause(headline(last, now, zone, fate=passenger.fate).text, last)
     if path.start is None or path.start >= train.production_until:
         return _obstacle(path, train, now, zone)
     if not passenger.tasks:

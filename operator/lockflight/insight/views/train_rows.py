@@ -66,7 +66,9 @@ def _lines(row: Passenger, zone: ZoneInfo, now: datetime, holders: Holders) -> I
     next_tasks = [task for task in row.tasks if task.now] or list(row.tasks[:1])
     if row.why or not next_tasks:
         since = f" ({'since' if row.start <= now else 'starts'} {at(row.start, zone)})" if row.start else ""
-        yield f"{row.why}{'' if next_tasks else since}" or "-", "-", "-"
+        yield f"{row.why}{'' if next_tasks or row.fate else since}" or "-", "-", "-"
+    for fate in row.earlier:
+        yield f"earlier: {fate.explain(zone)}", "-", "-"
     for task in sorted(next_tasks, key=lambda task: (task.by is None, task.by or now)):
         people = holders(task.waiting_for)
         who = f"{task.waiting_for.who} ({', '.join(people)})" if people else task.waiting_for.who

@@ -69,6 +69,8 @@ class Fate:
     """The clusters in which it runs, although it was taken back in others."""
     is_partial: bool = False
     """Whether a failure has left only some of its components."""
+    came_automatically: bool = False
+    """Whether ``promotion`` is a rollback by the operator."""
 
     @property
     def runs(self) -> bool:
@@ -173,6 +175,10 @@ class Fates:
                 stack, _, application = target = self._target(promotion)
                 self._promotions[target].append(promotion)
                 self._applications.setdefault((stack, promotion.spec.release_ref.name), application)
+        self._by_uid = {each.metadata.uid: each for each in promotions.values()}
+        self._automatic = {
+            (stack, each.status.watch.rollback) for (stack, _), each in promotions.items() if each.status.watch
+        }
         self._known: dict[tuple[str, str, str], tuple[Fate, ...]] = {}
 
     def of_application(self, stack: str, application: str, environment: str) -> tuple[Fate, ...]:
@@ -198,6 +204,34 @@ class Fates:
         once = {fate.ended_by.metadata.name: fate for fate in taken_back if fate.ended_by is not None}
         return tuple(sorted(once.values(), key=lambda fate: fate.at))
 
+    def setbacks_in(self, stack: str, environment: str) -> list[Fate]:
+        """The same for all releases."""
+        promoted = (
+            each for target, own in self._promotions.items() if target[:2] == (stack, environment) for each in own
+        )
+        releases = sorted({each.spec.release_ref.name for each in promoted})
+        setbacks = (fate for release in releases for fate in self.setbacks(stack, release, environment))
+        return sorted(setbacks, key=lambda fate: fate.at)
+
+    def places_with_setbacks(self, stack: str) -> list[tuple[str, str]]:
+        """Application and environment of each rollback or removal that was started in a stack."""
+        return sorted(
+            (application, environment)
+            for (namespace, environment, application), promotions in self._promotions.items()
+            if namespace == stack and any(each.spec.action is not Action.DEPLOY for each in promotions)
+        )
+
+    def last_setback(self, stack: str, application: str, environment: str) -> Fate | None:
+        """The release that was last rolled back or removed on request, unless another deployment has come since."""
+        for fate in reversed(self.of_application(stack, application, environment)):
+            if fate.state in (State.ROLLED_BACK, State.REMOVED):
+                return fate
+            was_deployed = fate.promotion is not None and fate.promotion.spec.action is Action.DEPLOY
+            has_stayed = fate.state is not State.BACKED_OUT or fate.runs
+            if has_stayed and (was_deployed or fate.state is State.REPLACED):
+                return None
+        return None
+
     def of_promotion(self, promotion: Promotion) -> Fate | None:
         """What became of what a promotion brought; None if it has brought nothing."""
         return next((fate for fate in self._beside(promotion) if _is_same(fate.promotion, promotion)), None)
@@ -210,7 +244,7 @@ class Fates:
     def of_change(self, change: ChangeRequest) -> tuple[Fate, ...]:
         """The fates of what was brought under a change, without rollbacks to what ran before it. The earliest first."""
         uids = {use.promotion_uid for use in change.status.used_by}
-        used = [each for promotions in self._promotions.values() for each in promotions if each.metadata.uid in uids]
+        used = (self._by_uid[uid] for uid in uids if uid in self._by_uid)
         own = (each for each in used if not self._reverts_own_change(each))
         return tuple(filter(None, map(self.of_promotion, sorted(own, key=_order))))
 
@@ -257,16 +291,16 @@ class Fates:
             successor=end.successor and _version(self._releases.get((stack, end.successor)), end.successor),
             by=cause.metadata.creator if cause is not None and not is_automatic else None,
             is_automatic=is_automatic,
-            is_emergency=cause is not None and self._is_emergency(cause),
+            is_emergency=cause is not None and self.is_emergency(cause),
             reason="It failed its watch period" if is_automatic else self._reason(end),
             clusters=() if is_everywhere or is_gone else there,
             still_runs_in=() if end.state is State.RUNS else stay.clusters_in(State.RUNS),
             is_partial=stay.is_partial and end.state is State.RUNS,
+            came_automatically=stay.promotion is not None and self._is_automatic(stay.promotion),
         )
 
     def _is_automatic(self, rollback: Promotion) -> bool:
-        watches = (each.status.watch for each in self._promotions[self._target(rollback)])
-        return any(watch is not None and watch.rollback == rollback.metadata.name for watch in watches)
+        return (rollback.metadata.namespace, rollback.metadata.name) in self._automatic
 
     def _reverts_own_change(self, promotion: Promotion) -> bool:
         """Whether it is a rollback under the change of the deployment that it undoes."""
@@ -283,7 +317,8 @@ class Fates:
         change = self._changes.get((namespace or promotion.metadata.namespace, name))
         return None if self._reverts_own_change(promotion) else change
 
-    def _is_emergency(self, promotion: Promotion) -> bool:
+    def is_emergency(self, promotion: Promotion) -> bool:
+        """Whether a rollback or a removal had an emergency change of its own."""
         authorization = promotion.status.authorization
         if authorization is not None:
             return authorization.change_type is ChangeType.EMERGENCY and not authorization.back_out
@@ -327,9 +362,12 @@ class _Step:
     is_backed_out: bool = False
 
 
+def _remediation(promotion: Promotion) -> str | None:
+    return promotion.status.execution.remediation if promotion.status.execution else None
+
+
 def _steps(promotion: Promotion) -> Iterator[_Step]:
-    status = promotion.status
-    remediation = status.execution.remediation if status.execution else None
+    status, remediation = promotion.status, _remediation(promotion)
     if promotion.spec.action is Action.REMOVE:
         done_at = status.finished_at if status.phase is Phase.SUCCEEDED else None
     else:
@@ -365,6 +403,11 @@ class _Stay:
     promotion: Promotion | None
     places: dict[str, _Place] = field(default_factory=dict)
     is_partial: bool = False
+
+    @property
+    def is_unverified(self) -> bool:
+        status = self.promotion.status if self.promotion is not None else None
+        return status is not None and not any(each.verified_at for each in (status, *status.waves))
 
     def clusters_in(self, state: State) -> tuple[str, ...]:
         return tuple(cluster for cluster, place in self.places.items() if place.state is state)
@@ -419,6 +462,9 @@ class _Replay:
         if step.is_backed_out:
             self._stay_of(promotion).places[step.cluster] = backed_out
         if not left:
+            has_uninstalled = step.is_backed_out and _remediation(promotion) == "Uninstall"
+            if has_uninstalled:
+                self._end([each for each in self._in(step.cluster) if each[0].is_unverified], backed_out)
             return
         has_returned = promotion.spec.action is Action.ROLLBACK
         replaced = _Place(State.ROLLED_BACK if has_returned else State.REPLACED, at, promotion, next(iter(left)))

@@ -37,13 +37,12 @@ async def show(visit: Visit) -> web.Response:
     """``/calendar``: one month. ``from`` and ``to`` try out a freeze."""
     stacks, all_stacks = await _stacks(visit)
     objects = await visit.objects(stacks)
-    calendars = followed_calendars(objects, visit.site.root, stacks)
     visit.page_zone = zone_of(visit.request.query.get("zone")) or visit.zone
     zone = visit.zone
     today = visit.now.astimezone(zone).date()
     month = _month(visit.request.query.get("month"), today)
     since, until = view.midnight(month, zone), view.midnight(view.month_after(month), zone)
-    schedule = _entries(objects, visit.site.root, stacks, calendars, since, until)
+    schedule = _entries(objects, visit.site.root, stacks, since, until, zone)
     entries = [_as_seen_in(entry, zone) for entry in schedule.entries]
     freezes = [
         freeze
@@ -129,7 +128,7 @@ def feed(objects: ReadableObjects, root: str, stacks: Sequence[str], now: dateti
     feed_zone = next((calendar_zone for c in calendars if (calendar_zone := zone_of(c.spec.time_zone))), None) or zone
     first = view.month_after(now.astimezone(feed_zone).date().replace(day=1), -1)
     until = view.midnight(view.month_after(first, _FEED_MONTHS), feed_zone)
-    schedule = _entries(objects, root, stacks, calendars, view.midnight(first, feed_zone), until)
+    schedule = _entries(objects, root, stacks, view.midnight(first, feed_zone), until, feed_zone)
     text = icalendar(schedule.entries, f"Releases of {', '.join(stacks)}", now, until, feed_zone)
     headers = {"Content-Disposition": 'attachment; filename="releases.ics"', "Cache-Control": "private, no-cache"}
     return web.Response(body=text.encode(), content_type="text/calendar", charset="utf-8", headers=headers)
@@ -158,17 +157,19 @@ def _entries(
     objects: ReadableObjects,
     root: str,
     stacks: Sequence[str],
-    calendars: Sequence[ReleaseCalendar],
     since: datetime,
     until: datetime,
+    zone: ZoneInfo,
 ) -> Schedule:
+    calendars = followed_calendars(objects, root, stacks)
     namespaces = {*stacks, root}
     changes = [
         change
         for change in objects.all(ChangeRequest, namespaces)
         if change.metadata.namespace != root or any(row.stack in stacks for row in change.spec.releases or ())
     ]
-    return build_schedule(calendars, objects.all(FreezeWindow, namespaces), changes, since, until)
+    schedule = build_schedule(calendars, objects.all(FreezeWindow, namespaces), changes, since, until)
+    return view.with_setbacks(schedule, changes, objects.fates(stacks), zone)
 
 
 def _trial(visit: Visit, objects: ReadableObjects, stacks: Sequence[str], zone: ZoneInfo) -> list[ChangeRequest] | None:

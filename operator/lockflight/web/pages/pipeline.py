@@ -2,6 +2,8 @@
 
 import asyncio
 from collections.abc import Iterable
+from dataclasses import replace
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from aiohttp import web
@@ -17,7 +19,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.headline import Headline, change_waited_for, closed_gates, day_or_time, gate_headline
 from lockflight.insight.views.pipeline import Pipeline, graph
-from lockflight.insight.views.timeline import progress, timeline
+from lockflight.insight.views.timeline import earlier_setbacks, progress, timeline
 from lockflight.policy.terms.versions import version_order
 from lockflight.web import offers
 from lockflight.web.pipelines import banners, pipeline_of
@@ -63,6 +65,8 @@ async def application(visit: Visit) -> web.Response:
     namespace, name = pipeline.stack.name, visit.request.match_info["name"]
     if name not in pipeline.stack.applications:
         raise web.HTTPNotFound(text=f"There is no application {name} in {namespace}.")
+    # Unlike the board, it shows reasons, which may be those of changes.
+    pipeline = replace(pipeline, stack=replace(pipeline.stack, fates=objects.fates((namespace,))))
     places = {e.metadata.name: pipeline.place(name, e) for e in pipeline.stack.environments}
     own = {each.metadata.name: each for each in pipeline.stack.releases if each.spec.application == name}
     promotions = [each for each in objects.all(Promotion, (namespace,)) if each.spec.release_ref.name in own]
@@ -105,6 +109,7 @@ async def application(visit: Visit) -> web.Response:
         sees_all_rules=all(objects.may_list(model, n) for model in _RULES for n in (namespace, visit.site.root)),
         release_offers=offered.for_release(release) if release else (),
         releases=[(each, progress(pipeline, each, promotions)) for each in releases],
+        earlier=partial(earlier_setbacks, pipeline),
         older=len(own) - len(releases),
         command=f"lockflight -n {namespace} board",
     )

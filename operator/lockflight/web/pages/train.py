@@ -18,6 +18,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
+from lockflight.insight.views.headline import who_acts
 from lockflight.insight.views.train import NoSuchTrain, StackContent, TrainView, find_train, train_view
 from lockflight.insight.views.train_cause import cause
 from lockflight.policy.calendar.times import InvalidTime
@@ -52,6 +53,7 @@ async def show(visit: Visit) -> web.Response:
         views=views,
         problems=problems,
         cause=cause,
+        who_acts=who_acts,
         command="\n".join(commands) if views else "",
     )
 
