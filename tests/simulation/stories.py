@@ -103,7 +103,7 @@ class _Author:
 
     @property
     def change(self) -> str:
-        return self.changes[-1] if self.changes else ""
+        return self.changes[-1] if self.changes else "chg-0"
 
     def release(self, *, patch: bool = False, **options: Any) -> str:
         major, minor, number = map(int, self.version.split("."))
@@ -310,7 +310,7 @@ class _Author:
         if self.chance(0.3):
             self.twist()
         self.promotions.append(f"p{next(self.numbers)}")
-        self.add("back_out", name=self.promotions[-1], change=self.change or "chg-0")
+        self.add("back_out", name=self.promotions[-1], change=self.change)
         self.calm_down()
 
     def roll_back(self) -> None:

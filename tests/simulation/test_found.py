@@ -75,6 +75,20 @@ HISTORIES = {
         *shipped("1.1.0", "second", components=("app", "web")),
         step("recover", then="release"),
     ),
+    "a removal fails halfway": (
+        Rules(),
+        *shipped("1.0.0", "first", components=("app", "web")),
+        step("fail", component="app"),
+        *promoted("1.0.0", "removal", removes=True),
+    ),
+    "the promotion that installed a component anew is deleted": (
+        Rules(),
+        *shipped("1.0.0", "first", components=("app", "web")),
+        *shipped("1.1.0", "second"),
+        step("back_out", name="back", change="chg-second"),
+        step("delete", kind="Promotion", name="back"),
+        step("recover", then="release"),
+    ),
     "the promotion of a removal is deleted": (
         Rules(),
         *shipped("1.0.0", "first"),

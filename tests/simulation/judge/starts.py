@@ -333,9 +333,10 @@ def _unmet_by_change(
 
 def is_overdue(change: Change, now: datetime) -> bool:
     """Whether nobody at all has ratified or reviewed an emergency in time."""
-    if change.type != "Emergency" or not change.uses or change.is_closed:
+    uses = [each for each in change.uses if each.environment == PRODUCTION]
+    if change.type != "Emergency" or not uses or change.is_closed:
         return False
-    first = change.uses[0].first_start
+    first = uses[0].first_start
     is_ratified = any(each.moment > first.moment or each.name != EMERGENCY_APPROVER for each in change.decisions)
     return (not is_ratified and now > first.at + RATIFY_WITHIN) or (
         not change.reviews and now > first.at + REVIEW_WITHIN

@@ -49,7 +49,9 @@ def check_shown(model: Model, place: Place, shown: Shown | None, *, is_unknown: 
     possible = {
         name: {target.runs.get(name), target.half_applied.get(name)} for name in target.runs | target.half_applied
     }
-    if shown.components:
+    if "partly removed" in shown.board and target.last is not None and target.last.action == "Remove":
+        is_true = any(shown.version in each for each in possible.values())
+    elif shown.components:
         is_true = all(version in possible.get(name, ()) for name, version in shown.components.items())
         is_true = is_true and target.runs.keys() <= shown.components.keys()
     else:

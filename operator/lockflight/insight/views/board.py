@@ -18,6 +18,7 @@ from lockflight.insight.views.headline import describe_not_yet
 from lockflight.insight.views.unpromoted import Unpromoted, find_unpromoted
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.environments.running import describe_components
+from lockflight.policy.environments.targets import PARTLY_REMOVED
 from lockflight.policy.environments.waves import is_in_all_clusters
 
 T = TypeVar("T", Environment, Release, Promotion)
@@ -318,6 +319,8 @@ def describe_unknown(target: UnknownTarget) -> str:
 
 def running_version(target: TargetStatus) -> str:
     """The version that runs in one cluster, or that of each component if a failure has left them mixed."""
+    if target.state == PARTLY_REMOVED:
+        return f"{target.version} (partly removed)"
     return f"mixed [{describe_components(target.components)}]" if target.components else target.version
 
 

@@ -32,6 +32,8 @@ class RevisionLedger:
     """UIDs of the promotions that still exist."""
     unrecorded: frozenset[tuple[str, str]] = frozenset()
     """Helm release and UID of deployments by an operator that did not record revisions before it started Helm."""
+    shown: frozenset[str] = frozenset()
+    """UIDs of the promotions whose releases run, according to the Environment."""
 
 
 def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetStatus]) -> RevisionLedger:
@@ -59,10 +61,12 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
                     contents.pop((component.helm_release, number), None)
             if component.contents is not None:
                 contents[component.helm_release, component.revision] = component.contents
+    shown = set()
     for target in targets:
+        shown.add(target.promotion_uid)
         for row in target.revisions:
             plans.setdefault(row.helm_release, {}).setdefault(row.revision, "")
-    return RevisionLedger(plans, contents, frozenset(uids), frozenset(unrecorded))
+    return RevisionLedger(plans, contents, frozenset(uids), frozenset(unrecorded), frozenset(shown))
 
 
 def _unrecorded_components(promotion: Promotion) -> tuple[ComponentStatus, ...]:
@@ -96,12 +100,15 @@ def newest_own_revisions(promotions: Sequence[Promotion], before: Mapping[str, i
 
 def _made_by_lockflight(revision: Revision, ledger: RevisionLedger, first: Mapping[tuple[str, str], int]) -> bool:
     own_revisions = ledger.revisions.get(revision.helm_release, {})
-    if revision.revision in own_revisions:
-        return own_revisions[revision.revision] in ("", revision.promotion_uid)
+    if own_revisions.get(revision.revision) in ("", revision.promotion_uid):
+        return True
     key = revision.helm_release, revision.promotion_uid
     original = first[key] == revision.revision
     if revision.promotion_uid in ledger.promotions:
-        return original and key in ledger.unrecorded
+        return original and key in ledger.unrecorded and revision.revision not in own_revisions
+    if revision.revision in own_revisions:
+        # After an uninstall, Helm counts from 1 again. The promotion that installed it anew has been deleted.
+        return original and revision.promotion_uid in ledger.shown
     # Its promotion was deleted. Copied labels appear after the original, and revisions newer than the recorded ones are
     # not Lockflight's, except for a pending one left by an operator that crashed before recording it.
     return original and (not own_revisions or revision.revision < max(own_revisions) or revision.status.pending)
@@ -114,6 +121,7 @@ def _without_labels(revision: Revision) -> Revision:
 _REVERTED_PHASES: Final = (Phase.ROLLED_BACK, Phase.ABORTED)
 MIXED: Final = "Mixed"
 """The state of a target whose components are not those of one release."""
+PARTLY_REMOVED: Final = "PartlyRemoved"
 
 
 def target_statuses(
@@ -283,7 +291,7 @@ def _apply_removal(rows: dict[str, TargetStatus], promotion: Promotion) -> None:
         if promotion.status.phase is Phase.SUCCEEDED:
             del rows[application]
         elif any(component.state != "Pending" for component in promotion.status.components):
-            rows[application] = row.with_fields(verified_at=None, state="PartlyRemoved", components=None)
+            rows[application] = row.with_fields(verified_at=None, state=PARTLY_REMOVED, components=None)
 
 
 def _removes(row: TargetStatus, promotion: Promotion) -> bool:
@@ -368,7 +376,8 @@ def baselines(
     result of ``without_foreign_labels``. ``shown`` is the target's status, which outlives its promotion.
     """
     promotions_into = _tracked(promotions)
-    promoted, last_promoted = _promoted_revisions(promotions_into, shown), _last_promoted_revisions(promotions_into)
+    promoted = _promoted_revisions(promotions_into, shown)
+    last_promoted = _last_promoted_revisions(_without_outdated(promotions_into, shown))
     replacing = unfinished_replacements(promotions_into)
     result: list[Baseline] = []
     older: list[tuple[Revision, int]] = []
@@ -438,6 +447,13 @@ def _promoted_revisions(promotions: Sequence[Promotion], shown: TargetStatus | N
         for row in promotion.status.components:
             promoted.setdefault(row.helm_release, set()).update(row.numbers)
     return promoted
+
+
+def _without_outdated(promotions: Sequence[Promotion], shown: TargetStatus | None) -> Sequence[Promotion]:
+    """If the promotion of what runs was deleted, earlier ones do not tell its revisions: it may have begun with 1."""
+    if shown is None or any(each.metadata.uid == shown.promotion_uid for each in promotions):
+        return promotions
+    return [each for each in promotions if _started_at(each) > shown.deployed_at]
 
 
 def _last_promoted_revisions(promotions: Iterable[Promotion]) -> Mapping[str, int]:
