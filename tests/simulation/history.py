@@ -3,7 +3,7 @@
 import asyncio
 import random
 import traceback
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field, fields
 from typing import Any
@@ -31,6 +31,8 @@ class Step:
 class History:
     rules: Rules
     steps: tuple[Step, ...]
+    afterwards: Callable[[Stage], Awaitable[None]] | None = None
+    """A further reading at the end."""
 
 
 @dataclass
@@ -61,6 +63,8 @@ async def play_on(stage: Stage, history: History) -> Outcome:
         await actions.up_to_date()
         read_status(stage)
         await read_reports(stage)
+        if history.afterwards is not None:
+            await history.afterwards(stage)
     except RestlessError as error:
         model.expect(11, "the operator comes to rest", False, str(error))
     except Exception as error:  # noqa: BLE001 - a history that raises an error is a finding, and is shrunk like one

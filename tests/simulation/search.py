@@ -4,10 +4,10 @@ import itertools
 import multiprocessing
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from tests.simulation.history import Outcome, play
+from tests.simulation.history import History, Outcome, play
 from tests.simulation.judge.model import INVARIANTS, Finding
 from tests.simulation.stories import history_of
 
@@ -20,22 +20,22 @@ class Played:
     """Of processor time."""
 
 
-def play_seed(seed: int) -> Played:
+def play_seed(seed: int, author: Callable[[int], History] = history_of) -> Played:
     began = time.process_time()
-    return Played(seed, play(history_of(seed)), time.process_time() - began)
+    return Played(seed, play(author(seed)), time.process_time() - began)
 
 
-def play_seeds(seeds: Iterable[int], jobs: int) -> Iterator[Played]:
+def play_seeds(seeds: Iterable[int], jobs: int, author: Callable[[int], History] = history_of) -> Iterator[Played]:
     """In order. ``seeds`` may be endless."""
     if jobs == 1:
-        yield from map(play_seed, seeds)
+        yield from (play_seed(seed, author) for seed in seeds)
         return
     remaining = iter(seeds)
     with multiprocessing.get_context("fork").Pool(jobs) as pool:
-        pending = [pool.apply_async(play_seed, (seed,)) for seed in itertools.islice(remaining, 4 * jobs)]
+        pending = [pool.apply_async(play_seed, (seed, author)) for seed in itertools.islice(remaining, 4 * jobs)]
         while pending:
             yield pending.pop(0).get()
-            pending += [pool.apply_async(play_seed, (seed,)) for seed in itertools.islice(remaining, 1)]
+            pending += [pool.apply_async(play_seed, (seed, author)) for seed in itertools.islice(remaining, 1)]
 
 
 @dataclass
