@@ -3,6 +3,7 @@ PYTHON ?= python3
 RUN    := .venv/bin/python -m
 # make demo KEEP=1 leaves its cluster running. ARGS goes to pytest, e.g. make test-fast ARGS='-k gates'.
 KEEP   ?=
+TOUR   ?=
 ARGS   ?=
 MINUTES ?= 30
 KUBERNETES ?= 1.31 1.34
@@ -48,9 +49,9 @@ endif
 venv:
 	@$(PYTHON) tools/bootstrap.py --venv-only
 
-demo: ## Promote a release to production on a local cluster, step by step (KEEP=1 keeps the cluster running)
+demo: ## Promote a release to production on a local cluster, step by step (KEEP=1 keeps it running, TOUR=1 is the long tour)
 	@$(PYTHON) tools/bootstrap.py --demo $(PROGRAMS)
-	@$(RUN) lockflight.cli.main demo $(if $(KEEP),--keep)
+	@$(RUN) lockflight.cli.main demo $(if $(KEEP),--keep) $(if $(TOUR),--tour)
 
 test: setup ## Test every gate, every policy, and the main job on a real API server
 	@$(RUN) pytest $(PARALLEL) $(WORKERS) $(TESTS) --part quick $(ONLY) $(ARGS)

@@ -350,12 +350,13 @@ def chart(name: str) -> None:
 @click.command(cls=Command)
 @click.option("--keep", is_flag=True, help="Keep the cluster running afterwards, and print how to use it.")
 @click.option("--name", default="demo", show_default=True, help="Name of the embedded cluster; see lockflight dev.")
+@click.option("--tour", is_flag=True, help="The long tour: failures, emergencies, hotfixes, drift, a second cluster.")
 @_plain_errors
-def demo(*, keep: bool, name: str) -> None:
+def demo(*, keep: bool, name: str, tour: bool = False) -> None:
     """Watch a release on its way to production in a demo, on a real API server."""
     from concurrent.futures import ThreadPoolExecutor
 
-    from lockflight.demo import board, clusters, proof, story
+    from lockflight.demo import board, clusters, main_story, proof, story
     from lockflight.demo.acts import Act, play
     from lockflight.demo.narrator import DemoError, Narrator
     from lockflight.devcluster import DEMO_PEOPLE, Cluster, DevClusterError, NotUpError
@@ -367,30 +368,41 @@ def demo(*, keep: bool, name: str) -> None:
 
     install_programs(CLIENT_TOOLS if os.environ.get("LOCKFLIGHT_CLUSTER") in {"kubeconfig", "kind"} else CONTROL_PLANE)
     console, started_at, state = Console(file=sys.stdout, width=120, soft_wrap=True), monotonic(), default_state(name)
-    console.print("[bold]Lockflight demo[/]: one release reaches production, and others are stopped.")
+    plot = "one release reaches production, and others are stopped" if tour else "one release reaches production"
+    console.print(f"[bold]Lockflight demo[/]: {plot}.")
+    console.print(
+        "Starting a real API server and the operator. Every command below runs as the person named.", style="dim"
+    )
     other_name = f"{name}-{clusters.CLUSTER}"
     for each in (name, other_name):
         with suppress(NotUpError):
             # Always start with an empty cluster.
             Cluster.attach(default_state(each)).down(purge=True)
+
+    def show_progress(line: str) -> None:
+        if tour:
+            console.print(f"  {line}", style="dim", highlight=False, markup=False)
+
     operator = cluster = None
     try:
         cluster = open_cluster(
             state,
             people=DEMO_PEOPLE,
             detached=keep,
-            progress=lambda line: console.print(f"  {line}", style="dim", highlight=False, markup=False),
+            progress=show_progress,
         )
         # For the lockflight commands of the demo, which run in this process.
         os.environ |= {**cluster.env, "COLUMNS": "110"}
         with TemporaryDirectory(prefix="lockflight-demo-") as folder, ThreadPoolExecutor(1) as background:
             work = Path(folder)
-            acts: list[Act] = [
-                lambda transcript: story.tell(Narrator(cluster, transcript), work),
-                lambda transcript: board.tell(Narrator(cluster, transcript), work),
-                lambda transcript: proof.tell(Narrator(cluster, transcript), work),
-            ]
-            if isinstance(cluster, Cluster):
+            acts: list[Act] = [lambda transcript: main_story.tell(Narrator(cluster, transcript), work)]
+            if tour:
+                acts = [
+                    lambda transcript: story.tell(Narrator(cluster, transcript), work),
+                    lambda transcript: board.tell(Narrator(cluster, transcript), work),
+                    lambda transcript: proof.tell(Narrator(cluster, transcript), work),
+                ]
+            if tour and isinstance(cluster, Cluster):
                 other = background.submit(clusters.start_production, default_state(other_name), detached=keep)
                 acts.append(lambda transcript: clusters.tell(Narrator(cluster, transcript), work, other.result()))
             install(cluster, sets=[clusters.CHART_SETTING])
@@ -405,8 +417,9 @@ def demo(*, keep: bool, name: str) -> None:
     else:
         console.print(f"\n[bold]Done[/] in {monotonic() - started_at:.0f} s.")
         if keep:
-            names = (name, other_name) if isinstance(cluster, Cluster) else (name,)
+            names = (name, other_name) if tour and isinstance(cluster, Cluster) else (name,)
             console.print(_how_to_use(cluster.env["PATH"], cluster.kubeconfig("jo"), names), markup=False)
+        console.print(f"\n{main_story.WHERE_NEXT}", markup=False, highlight=False)
     finally:
         if not keep and operator is not None:
             operator.stop()

@@ -16,6 +16,7 @@ from rich.text import Text
 
 from lockflight.api.kinds import KINDS
 from lockflight.assets import asset
+from lockflight.cli.app import App
 from lockflight.cli.client import Server
 from lockflight.cli.commands import CliError
 from lockflight.cli.main import cli
@@ -61,12 +62,17 @@ class Narrator:
         self.transcript.add(Text.assemble((f"{person} $", "green"), " ", comment or _shown(command)))
         result = self._call(who, command, stdin)
         text = (result.stdout + result.stderr).strip()
-        if text and not quiet:
-            self.transcript.add(Text(_indented(text)))
+        if not quiet:
+            self.show(text)
         if (result.returncode != 0) != refused:
             msg = f"{_shown(command)} ended with {result.returncode}: {text}"
             raise DemoError(msg)
         return result.stdout
+
+    def show(self, output: str) -> None:
+        """Print the output of a command."""
+        if output.strip():
+            self.transcript.add(Text(_indented(output.rstrip())))
 
     def succeeds(self, who: str, command: Sequence[str]) -> bool:
         """Whether a command would succeed as ``who``. Prints nothing."""
@@ -131,8 +137,10 @@ def _lockflight(command: Sequence[str], kubeconfig: Path, stdin: str | None) -> 
     """Run a lockflight command in this process, because loading it takes longer than running it."""
     from click.testing import CliRunner
 
+    # With --kubeconfig, each command that it suggests would repeat the path.
+    app = App(server=Server(str(kubeconfig), None, None))
     with _STANDARD_STREAMS:
-        result = CliRunner().invoke(cli, ["--kubeconfig", str(kubeconfig), *command[1:]], stdin, prog_name="lockflight")
+        result = CliRunner().invoke(cli, command[1:], stdin, prog_name="lockflight", obj=app)
     if result.exception is not None and not isinstance(result.exception, SystemExit):
         raise result.exception
     return subprocess.CompletedProcess(command, result.exit_code, result.stdout, result.stderr)
