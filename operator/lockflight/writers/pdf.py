@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from html import escape
 from importlib.resources import as_file, files
 from importlib.util import find_spec
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -82,6 +83,37 @@ def write(document: Document, time: datetime, font: Path | None = None) -> bytes
 
 def _is_right_to_left(character: str) -> bool:
     return unicodedata.bidirectional(character) in ("R", "AL")
+
+
+_LEFT_TO_RIGHT_MARK: Final = "\u200e"
+_PASSAGE: Final = re.compile(r"R(?:[^L]*R)?\.*")
+"""In the ``_kind`` of each character: right-to-left words, what stands between them, and their last punctuation."""
+_NUMBERS: Final = re.compile(r"(?<= )[^R ]*0[^R]*(?= )")
+
+
+def _kind(character: str) -> str:
+    """R or L for a direction, 0 for a digit, a space, ( for what opens, and a dot for the rest."""
+    if _is_right_to_left(character):
+        return "R"
+    if unicodedata.category(character) == "Ps":
+        return "("
+    return {"L": "L", "B": "L", "EN": "0", "AN": "0", "WS": " "}.get(unicodedata.bidirectional(character), ".")
+
+
+def _without_nested_numbers(text: str) -> str:
+    """Keeps numbers, with their brackets, out of the right-to-left passages of a left-to-right text.
+
+    By Unicode's algorithm they belong to the passage, but fpdf2 cannot order a direction within a direction.
+    """
+    kinds = "" if text.isascii() else "".join(map(_kind, text))
+    if not re.match(r"[^RL]*L[^R]*R", kinds):
+        return text
+    for passage in reversed(list(_PASSAGE.finditer(kinds))):
+        start, end = passage.span()
+        cuts = [start, *(cut for number in _NUMBERS.finditer(kinds, start, end) for cut in number.span()), end]
+        parts = [text[first:last].strip() + _LEFT_TO_RIGHT_MARK for first, last in pairwise(cuts)]
+        text = text[:start] + " ".join(reversed(parts)) + text[end:].removeprefix(_LEFT_TO_RIGHT_MARK)
+    return text
 
 
 def _room(section: Section) -> float:
@@ -180,7 +212,7 @@ class _Pdf(FPDF):
     def multi_cell(self, w: float, h: float | None = None, text: str = "", *args: Any, **options: Any) -> Any:
         """All text but the footer's comes through here, also that of tables."""
         self._shape_for(text)
-        return super().multi_cell(w, h, text, *args, **options)
+        return super().multi_cell(w, h, _without_nested_numbers(text), *args, **options)
 
     def footer(self) -> None:
         """Print the title and page number."""
@@ -189,7 +221,7 @@ class _Pdf(FPDF):
         self.set_text_color(*_GREY)
         title = self.shown(self._title)
         self._shape_for(title)
-        self.cell(self.epw * 0.8, _LINE, title if len(title) <= 150 else f"{title[:149]}…")
+        self.cell(self.epw * 0.8, _LINE, _without_nested_numbers(title if len(title) <= 150 else f"{title[:149]}…"))
         self._shape_for("")
         self.cell(0, _LINE, f"{self.page_no()} / {_PAGE_COUNT}", align="R")
 

@@ -1,5 +1,6 @@
 """The PDF writer: everything in a document is on a page, complete and legible."""
 
+import re
 import sys
 from datetime import UTC, datetime
 from io import BytesIO
@@ -152,3 +153,23 @@ def test_arbitrary_text_is_in_the_pdf(rows: list[list[str]]) -> None:
     assert pdf.write(_document(block), AT).startswith(b"%PDF-")
     assert isinstance(block, Table)
     assert all(clean(cell) == cell for row in block.rows for cell in row)
+
+
+@pytest.mark.parametrize(
+    ("text", "from_left_to_right"),
+    [
+        ("x بب (1.1)", "x بب (1.1)"),
+        ("x אב[1]", "x בא[1]"),
+        ("x אא 1 בב (1)", "x בב 1 אא (1)"),
+        ("x אא (1) בב", "x בב (1) אא"),
+    ],
+)
+def test_numbers_keep_their_brackets_beside_right_to_left_words(text: str, from_left_to_right: str) -> None:
+    page = PdfReader(BytesIO(pdf.write(Document("", "", (Section("", (Paragraph(text),)),)), AT))).pages[0]
+    (font,) = (each.get_object() for each in page["/Resources"]["/Font"].values() if "Bold" not in each["/BaseFont"])
+    known = dict(re.findall(r"<([0-9A-F]{4})> <([0-9A-F]{4})", font["/ToUnicode"].get_data().decode()))
+    strings = [operands[0] for operands, operator in page.get_contents().operations if operator in (b"Tj", b"TJ")]
+    parts = [part for each in strings for part in (each if isinstance(each, list) else [each])]
+    codes = b"".join(part.original_bytes for part in parts if hasattr(part, "original_bytes")).hex().upper()
+    drawn = "".join(chr(int(known.get(code, "20"), 16)) for code in re.findall("....", codes))
+    assert re.sub(r"[\s\u200e]", "", drawn).startswith(squeezed(from_left_to_right))
