@@ -22,46 +22,33 @@ from lockflight.operations.errors import (
 )
 from lockflight.operations.objects import first_problem, list_all
 from lockflight.operations.session import Session
-from lockflight.policy.audit.archive import read_record, stack_folder
+from lockflight.policy.audit.archive import read_record
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.record_comparison import ALL, ActualState, Deployed
-from lockflight.ports.audit import Archive
+from lockflight.ports.audit import Archive, read_archive, stacks_in_archive
 from lockflight.ports.errors import PortError
-
-_AT_A_TIME = 16
-
 
 T = TypeVar("T")
 
 
 def archived(archive: Archive, stack: str) -> tuple[list[AuditRecord], list[Finding]]:
     """The archived records of a stack in order, and unreadable ones. Raises CliError."""
+    return _run(_archived(archive, stack))
+
+
+def archived_stacks(archive: Archive) -> Sequence[str]:
+    """The stacks with records in the archive. Raises CliError."""
+    return _run(stacks_in_archive(archive))
+
+
+async def _archived(archive: Archive, stack: str) -> tuple[list[AuditRecord], list[Finding]]:
     records, unreadable = [], []
-    for name, content in _run(_contents(archive, stack)):
+    async for name, content in read_archive(archive, stack):
         try:
             records.append(read_record(name, content))
         except ValueError as error:
             unreadable.append(Finding(Flaw.UNREADABLE, name, str(error)))
     return sorted(records, key=lambda record: record.spec.sequence), unreadable
-
-
-def archived_stacks(archive: Archive) -> Sequence[str]:
-    """The stacks with records in the archive. Raises CliError."""
-    return _run(_stacks(archive))
-
-
-async def _contents(archive: Archive, stack: str) -> list[tuple[str, bytes]]:
-    slots = asyncio.Semaphore(_AT_A_TIME)
-
-    async def one(name: str) -> tuple[str, bytes]:
-        async with slots:
-            return name, await archive.get(name) or b""
-
-    return await asyncio.gather(*(one(name) for name in await archive.names(stack_folder(stack))))
-
-
-async def _stacks(archive: Archive) -> list[str]:
-    return sorted({name.split("/")[1] for name in await archive.names("records/") if name.count("/") == 2})
 
 
 def _run(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -131,11 +118,12 @@ def check(
 
     ``holds`` and everything after it is as for ``check_chain``.
     """
-    observed = None if alone else _observed(app, stack)
+    observed = None if alone else observe(app, stack)
     return check_chain(stack, chain, observed, holds=holds, complete=complete, ended=ended, due=due)
 
 
-def _observed(app: Session, stack: str) -> Observed:
+def observe(app: Session, stack: str) -> Observed:
+    """Helm's storage and the objects of a stack, as far as the user may read them. Raises UnreachableError."""
     deployed: list[Deployed] = []
     problems: list[Finding] = []
     unread: dict[str, str] = {}

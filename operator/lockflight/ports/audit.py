@@ -1,12 +1,13 @@
 """The audit trail, its archive, and its checkpoints."""
 
-from collections.abc import Mapping, Sequence
+import asyncio
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
-from lockflight.policy.audit.archive import ArchiveLink, LegalHold
+from lockflight.policy.audit.archive import RECORDS_FOLDER, ArchiveLink, LegalHold, stack_folder, stack_of_path
 from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
 
 
@@ -28,6 +29,23 @@ class Archive(Protocol):
     async def names(self, folder: str, after: str = "") -> Sequence[str]:
         """The names that start with ``folder`` and follow ``after``, sorted. Raises PortError."""
         ...
+
+
+_PARALLEL_READS: Final = 16
+
+
+async def stacks_in_archive(archive: Archive) -> list[str]:
+    """The stacks that have records there. Raises PortError."""
+    return sorted({stack for path in await archive.names(RECORDS_FOLDER) if (stack := stack_of_path(path))})
+
+
+async def read_archive(archive: Archive, stack: str) -> AsyncIterator[tuple[str, bytes]]:
+    """Path and content of each record of a stack, in order. Holds only a few at a time. Raises PortError."""
+    paths = [path for path in await archive.names(stack_folder(stack)) if not path.endswith("/")]
+    for first in range(0, len(paths), _PARALLEL_READS):
+        some = paths[first : first + _PARALLEL_READS]
+        for path, content in zip(some, await asyncio.gather(*map(archive.get, some)), strict=True):
+            yield path, content or b""
 
 
 @dataclass(frozen=True, slots=True)

@@ -119,9 +119,17 @@ def parse_restore_order(text: str) -> tuple[str, Head]:
     return match[1], Head(int(match[2]), match[3])
 
 
+RECORDS_FOLDER: Final = "records/"
+
+
 def stack_folder(stack: str) -> str:
     """The folder of a stack's records in the archive."""
-    return f"records/{stack}/"
+    return f"{RECORDS_FOLDER}{stack}/"
+
+
+def stack_of_path(path: str) -> str:
+    """The stack of a record in the archive; empty for other paths, such as the folders that some tools store."""
+    return path.split("/")[1] if path.count("/") == 2 and not path.endswith("/") else ""
 
 
 def record_path(stack: str, sequence: int) -> str:

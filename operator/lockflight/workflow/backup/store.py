@@ -9,7 +9,14 @@ from typing import Final
 from lockflight.api.auditrecord import AuditRecord, record_name
 from lockflight.api.kinds import AUDIT_RECORD, LIVING
 from lockflight.api.unreadable import stack_of_record
-from lockflight.policy.audit.archive import read_record, record_path, sequence_of, stack_folder
+from lockflight.policy.audit.archive import (
+    RECORDS_FOLDER,
+    read_record,
+    record_path,
+    sequence_of,
+    stack_folder,
+    stack_of_path,
+)
 from lockflight.policy.backup.format import (
     FOLDER,
     Backup,
@@ -24,14 +31,12 @@ from lockflight.policy.backup.format import (
     unpack,
 )
 from lockflight.policy.backup.orders import LATEST
-from lockflight.ports.audit import Archive, ChainStore, Span
+from lockflight.ports.audit import Archive, ChainStore, Span, read_archive, stacks_in_archive
 from lockflight.ports.backup import Manifests, SigningKey
 from lockflight.workflow.runtime.deps import Deps
 
 _LOCKED_FOR: Final = timedelta(days=35)
 """How long a bucket with object lock keeps a backup."""
-_PARALLEL_READS: Final = 16
-_RECORDS: Final = "records/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,8 +92,8 @@ class BackupStore:
                 for path in await self.archive.names(stack_folder(stack), record_path(stack, span.head.sequence))
             ]
         else:
-            paths = await self.archive.names(_RECORDS)
-        ends = {stack: path for path in paths if (stack := _stack_of(path))}
+            paths = await self.archive.names(RECORDS_FOLDER)
+        ends = {stack: path for path in paths if (stack := stack_of_path(path))}
         # Read last, because records are added and archived meanwhile.
         heads = {stack: span.head.sequence for stack, span in (await trail.spans()).items()}
         if ahead := sorted(stack for stack, path in ends.items() if sequence_of(path) > heads.get(stack, 0)):
@@ -129,15 +134,9 @@ class BackupStore:
 
     async def records(self) -> Mapping[str, Sequence[AuditRecord]]:
         """All records by stack: those in the archive, followed by later ones in the cluster."""
-        slots = asyncio.Semaphore(_PARALLEL_READS)
-
-        async def read(path: str) -> AuditRecord:
-            async with slots:
-                return read_record(path, await self.archive.get(path) or b"")
-
-        stacks = {stack for path in await self.archive.names(_RECORDS) if (stack := _stack_of(path))}
         chains = {
-            stack: await asyncio.gather(*map(read, await self.archive.names(stack_folder(stack)))) for stack in stacks
+            stack: [read_record(path, content) async for path, content in read_archive(self.archive, stack)]
+            for stack in await stacks_in_archive(self.archive)
         }
         # A snapshot of etcd can have records that were not archived yet.
         listed = await self.deps.hub.list("AuditRecord", self.deps.options.root_namespace)
@@ -146,8 +145,3 @@ class BackupStore:
             if record.spec.sequence > len(chain):
                 chain.append(record)
         return chains
-
-
-def _stack_of(path: str) -> str:
-    """The stack of a record in the archive; empty for other paths, such as the folders that some tools store."""
-    return path.split("/")[1] if path.count("/") == 2 and not path.endswith("/") else ""
