@@ -1,11 +1,16 @@
 """A ratification is never called an approval, in objects and in records, and an approval never a ratification."""
 
+import re
+
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.insight.documents.change import change_record
+from lockflight.insight.documents.model import Material
 from lockflight.insight.population import people, people_in
 from lockflight.insight.ratifications import Ratifications, decision_words, ratifiers
+from lockflight.writers import markdown
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 START = ("", "", "")
@@ -67,3 +72,15 @@ async def test_a_ratifier_is_no_approver_where_an_older_operator_did_not_note_wh
     uses = tuple(use.with_fields(approvals=None) for use in change.status.used_by)
     older = change.with_fields(status=change.status.with_fields(used_by=uses))
     assert (people(older, [], [])[1], ratifiers(older)) == ("erin (cab)", ("alice (cab)",))
+
+
+async def test_the_change_record_calls_no_ratification_an_approval() -> None:
+    world = await emergency(ALICE, ERIN, START, BOB)
+    change = world.process.store.get(ChangeRequest, world.stack, "inc-1")
+    record = markdown.write(change_record(change, Material(world.stack, world.clock.now(), records=world.records())))
+    assert "| inc-1 | jo | erin (ecab) | jo | - | alice (cab), bob (cab) |" in record
+    assert re.findall(r"\| (Approved|Ratified) \|.*?(alice|bob|erin)", record) == 2 * [
+        ("Ratified", "alice"),
+        ("Approved", "erin"),
+        ("Ratified", "bob"),
+    ]

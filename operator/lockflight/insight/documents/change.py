@@ -66,7 +66,7 @@ def change_record(change: ChangeRequest, m: Material, pattern: StandardChange | 
         _emergency(change),
         _findings(change),
         section("Review", _review(change)),
-        trail(records),
+        trail(records, m.records),
         zone=m.zone,
     )
 

@@ -91,7 +91,7 @@ def environment_history(environment: Environment, m: Material, start: datetime |
         ),
         section("Freezes", _freezes(environment, m.freezes)),
         section("Changed rules", changed_rules(rule_records, m.records)) if m.records is not None else None,
-        trail(records),
+        trail(records, m.records),
         zone=m.zone,
     )
 

@@ -15,6 +15,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Attestation, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.insight.population import HEADERS, people
+from lockflight.insight.ratifications import Ratifications, decision_words, ratifiers
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.tickets import relayed_from
 from lockflight.policy.environments.fates import Fates
@@ -356,9 +357,10 @@ def sign_offs(promotions: Iterable[Promotion]) -> Block:
 
 
 def involved(material: Material, changes: Iterable[ChangeRequest]) -> Block | None:
-    """Who raised, approved, released, and reviewed each change."""
-    rows = [(c.metadata.name, *people(c, material.promotions, material.records or ())) for c in changes]
-    return table(("Change", *HEADERS), rows, "") if rows else None
+    """Who raised, approved, released, and reviewed each change, and who ratified it if anybody did."""
+    rows = [(c.metadata.name, *people(c, material.promotions, material.records or ()), ratifiers(c)) for c in changes]
+    headers = ("Change", *HEADERS, *(["Ratified by"] if any(cells[-1] for cells in rows) else []))
+    return table(headers, (cells[: len(headers)] for cells in rows), "") if rows else None
 
 
 def decisions(changes: Iterable[ChangeRequest]) -> Block:
@@ -367,7 +369,7 @@ def decisions(changes: Iterable[ChangeRequest]) -> Block:
         (
             change.metadata.name,
             entry.role,
-            entry.choice,
+            word,
             entry.by,
             ", ".join(filter(None, (entry.on_behalf_of, relayed_from(change, entry)))),
             seen.get(index),
@@ -377,7 +379,7 @@ def decisions(changes: Iterable[ChangeRequest]) -> Block:
         )
         for change in changes
         for seen in ({o.index: o.at for o in change.status.observed},)
-        for index, entry in enumerate(change.status.approvals)
+        for index, (entry, word) in enumerate(zip(change.status.approvals, decision_words(change), strict=True))
     ]
     headers = ("Change", "Role", "Decision", "By", "On behalf of", "Recorded", "Refers to", "Plan", "Comment")
     return table(headers, rows, "There are no decisions.")
@@ -393,18 +395,19 @@ def not_included(m: Material) -> Section | None:
     return section("Not included", text(note)) if m.unread else None
 
 
-def trail(records: Sequence[AuditRecord] | None) -> Section | None:
-    """The audit records, or a note that they could not be read."""
+def trail(records: Sequence[AuditRecord] | None, among: Sequence[AuditRecord] | None = None) -> Section | None:
+    """The audit records, or a note that they could not be read. ``among`` are all, which tell ratifications apart."""
     if records is None:
         return section(
             "Audit trail",
             text("The audit records are missing, because whoever generated this document may not read them."),
         )
+    ratifications = Ratifications(among or records)
     rows = [
         (
             r.metadata.name,
             r.spec.instant,
-            r.spec.action.value,
+            ratifications.word_for(r.spec) or r.spec.action.value,
             f"{r.spec.subject.kind} {r.spec.subject.name}",
             r.spec.by or "Lockflight",
             r.spec.hash,

@@ -69,7 +69,7 @@ def release_note(release: Release, m: Material) -> Document:
             _images(promotions),
         ),
         section("Rollback plan", *_way_back(release)),
-        trail(records),
+        trail(records, m.records),
         zone=m.zone,
     )
 
