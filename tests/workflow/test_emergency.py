@@ -100,8 +100,8 @@ async def test_an_emergency_closes_when_all_debts_are_settled(world: FakeWorld) 
     await world.approve("chg-77", "erin")
     await world.settle()
     status = await world.status("ChangeRequest", "chg-77")
-    missing = "its ratification needs 1 more approval from cab; not counted: erin (cab) is an approver of the emergency itself"
-    assert missing in status["waitsFor"]
+    missing = "its ratification needs 1 more approval from cab"
+    assert f"{missing}; not counted: erin (cab) is an approver of the emergency itself" in status["waitsFor"]
     assert '"role":"cab"' in status["howToApprove"]
     await world.approve("chg-77", "bob")
     await world.settle()

@@ -132,7 +132,7 @@ async def test_not_yet_is_no_rejection(api: KubeApi, opened: Open) -> None:
     page = await decide(carol, SIGN_OFF, "business", "Deferred", UAT_PLAN, 1, comment="the limit is missing")
     assert 'value="Approved">Yes' in page
     promotion = await text(await opened("jo"), "/promotions/payments/payments-2.4.1-uat")
-    assert "Deferred - carol: the limit is missing" in promotion
+    assert "Not yet, says carol (business) the limit is missing" in promotion
     await decide(carol, SIGN_OFF, "business", "Approved", UAT_PLAN, 1)
     sign_offs = api.get("Promotion", "payments", "payments-2.4.1-uat")["status"]["signOffs"]
     assert [entry["decision"] for entry in sign_offs] == ["Withdrawn", "Approved"]

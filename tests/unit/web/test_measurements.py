@@ -106,7 +106,7 @@ async def test_the_board_shows_a_release_that_was_unhealthy_in_its_watch_period(
     api.put(promotion)
     browser = await opened("alice")
     assert "Unhealthy" in await text(browser, "/")
-    assert f"watch period Failed: {message}" in await text(browser, "/promotions/payments/payments-2.3.1-production")
+    assert f"Watch period: {message}" in await text(browser, "/promotions/payments/payments-2.3.1-production")
 
 
 @pytest.mark.parametrize(

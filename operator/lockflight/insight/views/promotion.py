@@ -335,7 +335,7 @@ def _targets_of(promotion: Promotion, environment: Environment | None) -> list[T
     return [each for each in targets if each.application == promotion.status.application]
 
 
-def _describe_watch(watch: WatchStatus) -> str:
+def describe_watch(watch: WatchStatus) -> str:
     """The result. Its message announces a rollback, which is no news anymore once that is created."""
     if watch.rollback is None:
         return watch.message
@@ -365,7 +365,13 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
     elif succeeded.message:
         yield succeeded.message if instead is None else f"when it ended: {succeeded.message}"
     if status.watch is not None:
-        yield f"watch period {status.watch.state.value}: {_describe_watch(status.watch)}"
+        yield f"watch period {status.watch.state.value}: {describe_watch(status.watch)}"
+    yield from notes(promotion)
+
+
+def notes(promotion: Promotion) -> Iterator[str]:
+    """What it replaces or deletes, which failed results were replaced, and what a running promotion waits for."""
+    status, phase = promotion.status, promotion.status.phase
     replaced = [name for component in status.components for name in component.replaced]
     if replaced:
         yield f"deleted, to be created again because of immutable fields: {', '.join(replaced)}"

@@ -1,4 +1,8 @@
-"""A promotion: its gates, its progress, and when it can start."""
+"""A promotion: what it waits for or how it ended, its steps, and what people can do."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Final
 
 from aiohttp import web
 
@@ -7,15 +11,41 @@ from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.promotion import GateStatus, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.insight.views import measurements
+from lockflight.insight.views import measurements, standing
 from lockflight.insight.views import promotion as view
 from lockflight.insight.views.board import overview
-from lockflight.insight.views.headline import change_waited_for, closed_gates, gate_headline, headline
-from lockflight.insight.views.tools import applied_by_tools
+from lockflight.insight.views.headline import (
+    Headline,
+    Tone,
+    change_waited_for,
+    closed_gates,
+    gate_headline,
+    headline,
+    role_name,
+    since_then,
+)
+from lockflight.insight.views.tools import AppliedByTool, applied_by_tools
+from lockflight.policy.approvals.coverage import describe_versions
+from lockflight.policy.environments.fates import Fate
+from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.web import offers
+from lockflight.web.offers import Offer
+from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
+
+_DECIDED_ON_THE_CHANGE: Final = (reasons.APPROVALS_MISSING, reasons.PLAN_CHANGED, reasons.CONDITION_UNMET)
+
+
+@dataclass(frozen=True, slots=True)
+class _ClosedGate:
+    gate: GateStatus
+    headline: Headline
+    sentences: Sequence[standing.Sentence]
+    next_step: str
+    links: Sequence[Offer]
 
 
 async def show(visit: Visit) -> web.Response:
@@ -25,47 +55,111 @@ async def show(visit: Visit) -> web.Response:
     if promotion is None:
         raise web.HTTPNotFound(text=f"There is no promotion {name} in {stack}.")
     release = await visit.person.get(Release, stack, promotion.spec.release_ref.name)
-    gates = view.gates(promotion, visit.zone, everything="all" in visit.request.query)
     objects = await visit.objects((stack,))
     change = change_waited_for(promotion, objects.all(ChangeRequest, (stack, visit.site.root)))
+    fates = objects.fates((stack,))
+    fate = fates.of_promotion(promotion)
+    shows_everything = "all" in visit.request.query
+    gates = view.gates(promotion, visit.zone, everything=shows_everything)
     order = {gate.name: position for position, gate in enumerate(closed_gates(promotion))}
     closed = sorted((gate for gate in gates if gate.closed), key=lambda each: order[each.gate.name])
-    offered = await offers.StackOffers.of(visit, objects, stack)
+    offered = (await offers.StackOffers.of(visit, objects, stack)).for_promotion(promotion)
     succeeded = find(promotion.status.conditions, reasons.SUCCEEDED)
-    # While it waits, this message repeats its first closed gate.
-    repeated = succeeded.message if succeeded and closed and succeeded.status == "Unknown" else None
-    applied = list(applied_by_tools(promotion))
-    environment = await visit.person.get(Environment, stack, promotion.spec.environment_ref.name) if applied else None
-    listed = (
-        each for each in objects.all(Environment, (stack,)) if each.metadata.name == promotion.spec.environment_ref.name
-    )
-    deployer = environment.spec.deployer if environment else None
-    cluster = cluster_of(promotion.status.plan.namespace) if promotion.status.plan else ""
     return visit.page(
         "promotion.html",
         live=(stack,),
         title=name,
         promotion=promotion,
         found=overview(promotion, release),
-        signs_off=promotion.status.phase is Phase.AWAITING_SIGN_OFF,
+        headline=headline(promotion, visit.now, visit.zone, [change] if change else (), fate=fate),
+        sentence=standing.describe_phase(promotion),
+        message=succeeded.message if succeeded else "",
+        notes=list(view.notes(promotion)),
+        fate=fate,
+        since_then=list(since_then(promotion, fates, visit.zone, visit.now)),
+        undone=fates.undone_by(promotion),
+        who_acts=standing.people_to_act(promotion),
+        actions=_actions(visit, promotion, offered, change, fate),
+        steps=_steps(visit, objects, promotion, change, fate),
         change=_change(promotion, change),
-        headline=headline(promotion, visit.now, visit.zone, [change] if change else ()),
-        offered=offered.for_promotion(promotion),
-        summary=[line for line in view.summary(promotion, next(listed, None)) if line != repeated],
-        closed=[(each, gate_headline(each.gate, visit.now, visit.zone, change)) for each in closed],
-        unjudged=[] if "all" in visit.request.query else view.waiting_for_cluster(promotion),
-        open_gates=[gate for gate in gates if not gate.closed],
-        marks=view.MARKS,
-        headers=view.PROGRESS_HEADERS,
-        progress=view.progress(promotion),
-        applied=[(each, each.url(deployer, cluster)) for each in applied],
+        brings=describe_versions(covers) if (covers := promotion.status.covers) and covers.versions[1:] else "",
+        closed=[await _closed_gate(visit, objects, promotion, each, change) for each in closed],
+        unjudged=[] if shows_everything else view.waiting_for_cluster(promotion),
+        open_gates=[each.gate for each in gates if not each.closed],
+        applied=await _applied(visit, promotion),
+        describe_canary=describe_canary,
+        describe_watch=view.describe_watch,
+        role_name=role_name,
         measured=measurements.series_of(promotion),
         measurements=measurements,
         logs=list(view.logs(promotion)),
-        forecast=promotion.status.forecast,
         ahead=view.ahead(promotion, release) if release else [],
         command=f"lockflight -n {stack} why {name}",
     )
+
+
+def _actions(
+    visit: Visit, promotion: Promotion, offered: Sequence[Offer], change: ChangeRequest | None, fate: Fate | None
+) -> list[Offer]:
+    """What people can do, the next step first. Only that is the main button, and at most one action is red."""
+    stack, phase = promotion.metadata.namespace, promotion.status.phase
+    next_steps = [offer for offer in offered if offer.tone == "primary"]
+    if phase is Phase.AWAITING_SIGN_OFF:
+        next_steps.insert(0, Offer("Try it and sign off", visit.link("sign-off", stack, promotion.metadata.name)))
+    is_waiting = phase in (Phase.WAITING, Phase.ON_HOLD)
+    if change and is_waiting and any(gate.reason in _DECIDED_ON_THE_CHANGE for gate in closed_gates(promotion)):
+        address = visit.link("changes", change.metadata.namespace, change.metadata.name)
+        next_steps.append(Offer("Open the change", address))
+    # Nobody is urged to deploy again what was taken back.
+    main = next_steps[0] if next_steps and not (fate and fate.is_taken_back) else None
+    red = next((offer for offer in offered if offer.tone == "danger"), None)
+    others = [offer for offer in (*next_steps, *offered) if offer is not main and offer is not red]
+    quiet = [replace(offer, tone="") for offer in dict.fromkeys(others)]
+    return [*([replace(main, tone="primary")] if main else ()), *quiet, *([red] if red else ())]
+
+
+def _steps(
+    visit: Visit, objects: ReadableObjects, promotion: Promotion, change: ChangeRequest | None, fate: Fate | None
+) -> list[standing.Step]:
+    rules = objects.rules_for(promotion)
+    needs_sign_off = bool(rules and rules.spec.exit and rules.spec.exit.sign_offs)
+    own_headline = headline(promotion, visit.now, visit.zone, [change] if change else ())
+    steps = standing.steps(promotion, own_headline, needs_sign_off=needs_sign_off)
+    if fate is None or not fate.is_taken_back or fate.ended_by is None:
+        return steps
+    if fate.ended_by.metadata.name == promotion.metadata.name:
+        return steps
+    taken_back = Headline("Rolled back" if fate.is_rolled_back else "Removed", Tone.ROLLBACK)
+    return [*steps, standing.Step("Afterward", taken_back, fate.at)]
+
+
+async def _closed_gate(
+    visit: Visit, objects: ReadableObjects, promotion: Promotion, shown: view.GateView, change: ChangeRequest | None
+) -> _ClosedGate:
+    """A closed gate, with the pages on which people can open it. Raises PortError."""
+    gate, phase = shown.gate, promotion.status.phase
+    why = gate_headline(gate, visit.now, visit.zone, change)
+    if phase is not None and phase.final:
+        # Its change and its freezes have moved on, so only the stored message is still true.
+        return _ClosedGate(gate, why, (), shown.next_step if phase in (Phase.REJECTED, Phase.EXPIRED) else "", ())
+    names = (each.partition("/") for each in gate.freezes)
+    freezes = [freeze for namespace, _, name in names if (freeze := objects.get(FreezeWindow, namespace, name))]
+    links = [
+        replace(offer, label=f"Lift freeze {freeze.metadata.name}")
+        for freeze in freezes
+        for offer in await offers.for_freeze(visit, freeze)
+    ]
+    return _ClosedGate(gate, why, standing.explain_gate(gate, change, freezes), shown.next_step, links)
+
+
+async def _applied(visit: Visit, promotion: Promotion) -> list[tuple[AppliedByTool, str | None]]:
+    """What Argo CD or Flux has applied, with the address in the tool. Raises PortError."""
+    applied = list(applied_by_tools(promotion))
+    if not applied:
+        return []
+    environment = await visit.person.get(Environment, promotion.metadata.namespace, promotion.spec.environment_ref.name)
+    cluster = cluster_of(promotion.status.plan.namespace) if promotion.status.plan else ""
+    return [(each, each.url(environment.spec.deployer if environment else None, cluster)) for each in applied]
 
 
 def _change(promotion: Promotion, waited_for: ChangeRequest | None) -> tuple[str, str] | None:
