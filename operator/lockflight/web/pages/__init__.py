@@ -45,7 +45,7 @@ PAGES: Final = (
     ("GET", "/calendar.ics", FILE),
     ("POST", "/calendar/link", "calendar.subscribe"),
     ("GET", "/trains", "train.show"),
-    ("GET", "/delivery", "report.delivery"),
+    ("GET", "/delivery", "delivery.show"),
     ("GET", "/audit", "audit.show"),
     ("GET", "/audit/changes/{stack}/{name}", "audit.change"),
     ("GET", "/audit/rules/{stack}/{name}", "audit.rules"),

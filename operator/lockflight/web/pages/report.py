@@ -1,32 +1,35 @@
-"""What ``lockflight report`` writes: about a release, about an environment, and the delivery figures of a stack."""
+"""What ``lockflight report`` writes: about a release, and about an environment."""
 
 import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import timedelta
+from itertools import compress
 from typing import Final
 
 from aiohttp import web
 
-from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.documents.cadence import cadence_document, delivery_document
 from lockflight.insight.documents.environment import environment_history
-from lockflight.insight.documents.model import Document, Material
+from lockflight.insight.documents.model import NOTHING, Block, Document, Material, Section, Table
 from lockflight.insight.documents.release import release_note
 from lockflight.insight.documents.sources import T, about_environment, about_release, read_material
-from lockflight.insight.maturity import Thresholds, maturity
-from lockflight.policy.calendar.trains import past_trains
-from lockflight.policy.delivery import recent_figures
-from lockflight.web.pages.calendar import followed_calendars
+from lockflight.insight.views.standing import Step
+from lockflight.insight.views.timeline import progress
+from lockflight.web.pages.delivery import show as show_delivery
+from lockflight.web.pipelines import pipeline_of
+from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 
 _AT_ONCE: Final = 16
-_TRAINS: Final = 6
 _DAYS: Final = (30, 90, 365)
+_FIRST_OF_ENVIRONMENT: Final = ("Not included", "Changed by hand", "Running releases", "Figures", "Deployments")
+
+delivery: Final = show_delivery
+"""``/delivery``, under the name that earlier versions have."""
 
 
 async def release(visit: Visit) -> web.Response:
@@ -36,13 +39,16 @@ async def release(visit: Visit) -> web.Response:
     if release_object is None:
         raise web.HTTPNotFound(text=f"There is no release {name} in {stack}.")
     material = await _with_details(visit, about_release(await _overview(visit, stack), name))
-    material = replace(material, releases=[release_object])
+    material, application = replace(material, releases=[release_object]), release_object.spec.application
     return visit.page(
         "document.html",
         live=(stack,),
         title=name,
         stack=stack,
-        document=_without_trail(release_note(release_object, material)),
+        document=_for_page(release_note(release_object, material), "Release"),
+        links=_links(visit, material),
+        steps=_way(visit, await visit.objects((stack,)), release_object),
+        pipeline=(f"Pipeline of {application}", visit.link("pipelines", stack, application, release=name)),
         command=f"lockflight -n {stack} report release {name}",
     )
 
@@ -61,36 +67,13 @@ async def environment(visit: Visit) -> web.Response:
         live=(stack,),
         title=name,
         stack=stack,
-        document=_without_trail(environment_history(environment_object, material, start, end)),
+        document=_for_page(
+            environment_history(environment_object, material, start, end), "Environment", _FIRST_OF_ENVIRONMENT
+        ),
+        links=_links(visit, material),
+        pipeline=("Pipeline", visit.link("pipelines", stack)),
         periods=[(f"{n} days", visit.link("environments", stack, name, days=str(n)), n == days) for n in _DAYS],
         command=f"lockflight -n {stack} report environment {name} --from {start:%Y-%m-%d}",
-    )
-
-
-async def delivery(visit: Visit) -> web.Response:
-    """``/delivery``: what ``lockflight report cadence`` prints, for the first stack unless ``stack`` names another."""
-    stack, all_stacks = await visit.one_stack()
-    objects, root = await visit.objects((stack,)), visit.site.root
-    production = [e.metadata.name for e in objects.all(Environment, (stack,)) if e.spec.tier is Tier.PRODUCTION]
-    calendars = followed_calendars(objects, root, (stack,), (Tier.PRODUCTION,))
-    promotions = await visit.person.list_all(Promotion, stack)
-    releases = {release.metadata.name: release for release in objects.all(Release, (stack,))}
-    changes = {change.metadata.name: change for change in objects.all(ChangeRequest, (stack,))}
-    recent = recent_figures(promotions, releases, changes, production, visit.now)
-    if calendars:
-        trains = past_trains(calendars[0], visit.now)[-_TRAINS:]
-        figures = maturity(trains, promotions, releases, changes, production, Thresholds())
-        cadence = cadence_document(stack, calendars[0], figures, recent, visit.now, visit.zone)
-    else:
-        cadence = delivery_document(stack, recent)
-    return visit.page(
-        "document.html",
-        live=(stack,),
-        title="Delivery",
-        stack=stack,
-        visible=all_stacks,
-        document=cadence,
-        command=f"lockflight -n {stack} report cadence",
     )
 
 
@@ -125,7 +108,60 @@ async def _each(visit: Visit, objects: Iterable[T]) -> list[T]:
     return [obj for obj in await asyncio.gather(*map(one, objects)) if obj is not None]
 
 
-def _without_trail(document: Document) -> Document:
-    """The document without the audit trail, which has a page of its own."""
-    sections = tuple(section for section in document.sections if section.title != "Audit trail")
-    return Document(document.title, document.subtitle, sections)
+def _for_page(document: Document, subject: str, first: Sequence[str] = ()) -> Document:
+    """The document with the sections ``first`` at the top, and without the audit trail, which has a page of its own.
+
+    Tables lose their empty columns, and the column ``subject`` if it only repeats what the page is about.
+    """
+    sections = [
+        Section(section.title, tuple(_narrowed(block, subject) for block in section.blocks))
+        for section in document.sections
+        if section.title != "Audit trail"
+    ]
+    sections.sort(key=lambda section: first.index(section.title) if section.title in first else len(first))
+    return Document(document.title, document.subtitle, tuple(sections))
+
+
+def _narrowed(block: Block, subject: str) -> Block:
+    if not isinstance(block, Table):
+        return block
+    texts = [set(column) for column in zip(*block.rows, strict=True)]
+    # In the table of promotions, all are of this release, or to this environment.
+    repeated = subject if "Promotion" in block.headers else None
+    is_used = [
+        each != {NOTHING} and not (header == repeated and len(each) == 1)
+        for header, each in zip(block.headers, texts, strict=True)
+    ]
+    return Table(tuple(compress(block.headers, is_used)), tuple(tuple(compress(row, is_used)) for row in block.rows))
+
+
+def _links(visit: Visit, material: Material) -> dict[tuple[str, str], str]:
+    """The pages of the objects that tables name, by the header of the column and the text of the cell."""
+    stack, links = material.stack, dict[tuple[str, str], str]()
+    for promotion in material.promotions:
+        links["Promotion", promotion.metadata.name] = visit.link("promotions", stack, promotion.metadata.name)
+    # If a bulk change has the name of one of the stack, that name is the stack's.
+    for change in sorted(material.changes, key=lambda each: each.metadata.namespace == stack):
+        namespace, name = change.metadata.namespace, change.metadata.name
+        links["Change", name] = links["Change", f"{namespace}/{name}"] = visit.link("changes", namespace, name)
+    for each in material.releases:
+        name, title = each.metadata.name, f"{each.spec.application} {each.spec.version}"
+        links["Release", name] = links["Release", title] = visit.link("releases", stack, name)
+    for name in material.tiers:
+        address = visit.link("environments", stack, name)
+        links["Environment", name] = links["Environment", material.where(name)] = address
+    return links
+
+
+def _way(visit: Visit, objects: ReadableObjects, release: Release) -> list[Step]:
+    """How far a release has come in each environment, as its pipeline says it."""
+    stack = release.metadata.namespace
+    pipeline = pipeline_of(visit, objects, stack)
+    if pipeline is None:
+        return []
+    states = progress(pipeline, release, objects.all(Promotion, (stack,)))
+    return [
+        Step(each.metadata.name, state)
+        for each, state in zip(pipeline.stack.environments, states, strict=True)
+        if state is not None or not (each.spec.retired or each.spec.tier is Tier.LOCAL)
+    ]

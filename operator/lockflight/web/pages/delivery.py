@@ -1,0 +1,150 @@
+"""The delivery figures (DORA) of one stack, or of all that a person may read."""
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta
+from typing import Final
+
+from aiohttp import web
+
+from lockflight.adapters.api_client import UnauthenticatedError
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.insight.documents.cadence import cadence_document
+from lockflight.insight.documents.model import Document
+from lockflight.insight.maturity import Thresholds, maturity
+from lockflight.insight.views import delivery as view
+from lockflight.insight.views.board import ordered
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.trains import past_trains
+from lockflight.policy.delivery import deployments, recent_figures, recoveries, rollbacks
+from lockflight.ports.errors import PortError
+from lockflight.web.pages.calendar import followed_calendars
+from lockflight.web.readable import ReadableObjects
+from lockflight.web.visit import Visit
+
+_AT_ONCE: Final = 4
+_TRAINS: Final = 6
+_DEFAULT_DAYS: Final = 30
+_COUNTED_WITH: Final = ((Release, "releases"), (ChangeRequest, "changes"))
+
+
+@dataclass(frozen=True, slots=True)
+class _Stack:
+    """What one stack adds to the page."""
+
+    name: str
+    activity: view.Activity = field(default_factory=view.Activity)
+    is_counted: bool = False
+    note: str = ""
+    """Why it is not counted, or why its figures may be wrong."""
+    is_troubled: bool = False
+    """Whether something of it could not be read."""
+    cadence: Document | None = None
+
+
+async def show(visit: Visit) -> web.Response:
+    """``/delivery``, for all stacks or for ``stack``; in production or in ``environment``; for the last ``days``."""
+    query, now = visit.request.query, visit.now
+    first, visible = await visit.one_stack()
+    is_one = query.get("stack") == first or len(visible) == 1
+    names = [first] if is_one else visible
+    objects = await visit.objects(names)
+    environments = list(dict.fromkeys(each.metadata.name for each in ordered(objects.all(Environment, names))))
+    environment = query.get("environment") if query.get("environment") in environments else None
+    days = next((days for days in view.PERIODS if str(days) == query.get("days")), _DEFAULT_DAYS)
+    at_once = asyncio.Semaphore(_AT_ONCE)
+
+    async def read(name: str) -> _Stack:
+        async with at_once:
+            return await _read(visit, objects, name, environment, with_cadence=is_one and environment is None)
+
+    stacks = await asyncio.gather(*map(read, names))
+    activity, start = view.combine([stack.activity for stack in stacks]), now - timedelta(days=days)
+    columns = view.columns(activity, now, days, visit.zone)
+    return visit.page(
+        "delivery.html",
+        # Any news would make the page of all stacks read all their promotions again.
+        live=names if is_one else None,
+        title="Delivery",
+        visible=visible,
+        stack=first if is_one else None,
+        environments=environments,
+        environment=environment,
+        days=days,
+        start=start,
+        stacks=[(stack, stack.activity.between(start)) for stack in stacks],
+        total=activity.between(start),
+        tiles=view.tiles(activity, now, days),
+        columns=columns,
+        charts=view.charts(columns, view.PERIODS[days]),
+        view=view,
+        command=f"lockflight -n {first} report cadence",
+    )
+
+
+async def _read(
+    visit: Visit, objects: ReadableObjects, name: str, environment: str | None, *, with_cadence: bool
+) -> _Stack:
+    """The deployments of a stack to ``environment``, or to production. Raises only UnauthenticatedError."""
+    if not objects.may_list(Environment, name):
+        return _Stack(name, note="you may not read its environments", is_troubled=True)
+    chosen = [
+        each.metadata.name
+        for each in objects.all(Environment, (name,))
+        if (each.metadata.name == environment if environment else each.spec.tier is Tier.PRODUCTION)
+    ]
+    gaps = _gaps(objects, name)
+    if not chosen:
+        lacking = f"it has no environment {environment}" if environment else "it has no production environment"
+        return _Stack(name, note=gaps or lacking, is_troubled=bool(gaps))
+    try:
+        # The store has no details of the promotions that have ended.
+        promotions = await visit.person.list_all(Promotion, name)
+    except UnauthenticatedError:
+        raise
+    except PortError as error:
+        return _Stack(name, note=f"its promotions cannot be read: {error}", is_troubled=True)
+    releases = {release.metadata.name: release for release in objects.all(Release, (name,))}
+    changes = {change.metadata.name: change for change in objects.all(ChangeRequest, (name,))}
+    activity = view.Activity(
+        deployments(promotions, releases, changes, chosen),
+        recoveries(promotions, changes, chosen),
+        rollbacks(promotions, changes, chosen),
+    )
+    cadence = _cadence(visit, objects, name, promotions, chosen) if with_cadence else None
+    return _Stack(name, view.combine([activity]), is_counted=True, note=gaps, is_troubled=bool(gaps), cadence=cadence)
+
+
+def _gaps(objects: ReadableObjects, stack: str) -> str:
+    """What the figures of a stack depend on, but cannot be read."""
+    hidden = [plural for model, plural in _COUNTED_WITH if not objects.may_list(model, stack)]
+    if hidden:
+        return f"you may not read its {' and '.join(hidden)}"
+    counted_kinds = [model.__name__ for model in (Environment, Promotion, Release, ChangeRequest)]
+    broken = [f"{kind} {name}" for kind, _, name in objects.unreadable((stack,)) if kind in counted_kinds]
+    more = f" and {len(broken) - 1} more" if broken[1:] else ""
+    return f"{broken[0]}{more} cannot be read" if broken else ""
+
+
+def _cadence(
+    visit: Visit, objects: ReadableObjects, stack: str, promotions: Sequence[Promotion], production: Sequence[str]
+) -> Document | None:
+    """What ``lockflight report cadence`` prints; None without trains."""
+    calendars = followed_calendars(objects, visit.site.root, (stack,), (Tier.PRODUCTION,))
+    try:
+        trains = past_trains(calendars[0], visit.now)[-_TRAINS:] if calendars else ()
+    except InvalidTime:
+        # The pages Calendar and Trains say what is wrong with it.
+        return None
+    if not trains:
+        return None
+    releases = {release.metadata.name: release for release in objects.all(Release, (stack,))}
+    changes = {change.metadata.name: change for change in objects.all(ChangeRequest, (stack,))}
+    recent = recent_figures(promotions, releases, changes, production, visit.now)
+    figures = maturity(trains, promotions, releases, changes, production, Thresholds())
+    return cadence_document(stack, calendars[0], figures, recent, visit.now, visit.zone)
