@@ -1133,6 +1133,9 @@ spec:
                       description: The problem, as the gate will report it.
                       maxLength: 1024
                       type: string
+                    waits:
+                      description: True if a promotion will wait at the gate instead of being rejected.
+                      type: boolean
                   required:
                   - environments
                   - gate

@@ -16,7 +16,7 @@ def test_a_release_lists_what_later_environments_will_refuse(stack: Stack) -> No
     )  # fmt: skip
     assert said.returncode == 0, said.stderr
     assert "! system-test will reject it: spec.source.tag is missing" in said.stderr
-    assert "! production will reject it: entry.images.require is Digest" in said.stderr
+    assert "! it will wait before production: entry.images.require is Digest" in said.stderr
     assert "127.0.0.1:1/app:1" in said.stderr
 
 

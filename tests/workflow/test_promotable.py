@@ -49,6 +49,21 @@ async def test_problems_of_source_and_images_are_reported_before_deployment(fake
     assert "ObstaclesFound" in fake.events.reasons
 
 
+@pytest.mark.parametrize(("gate", "phase"), [("Source", "Rejected"), ("Evidence", "Waiting")])
+async def test_an_obstacle_says_whether_the_promotion_will_wait(fake: FakeWorld, gate: str, phase: str) -> None:
+    if gate == "Source":
+        await fake.edit("Environment", "integration", entry={"branches": ["release"]})
+    else:
+        fake.cluster.wildcards.add("jo")
+    release = await fake.release("1.0.0")
+    await fake.settle()
+    first = (await fake.status("Release", release))["obstacles"][0]
+    assert (first["gate"], first.get("waits", False)) == (gate, phase == "Waiting")
+    promotion = await fake.promote(release, "integration")
+    await fake.settle()
+    assert (await fake.status("Promotion", promotion))["phase"] == phase
+
+
 async def test_evidence_that_does_not_count_is_reported(fake: FakeWorld) -> None:
     fake.cluster.wildcards.add("jo")
     release = await fake.release("1.0.0")

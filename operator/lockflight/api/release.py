@@ -565,6 +565,7 @@ class Obstacle(Schema):
     )
     gate: Annotated[str, Field(max_length=32)] = Field(description="Gate that will block the release.")
     message: Annotated[str, Field(max_length=1024)] = Field(description="The problem, as the gate will report it.")
+    waits: bool | None = Field(None, description="True if a promotion will wait at the gate instead of being rejected.")
 
 
 class ReleaseStatus(Schema):

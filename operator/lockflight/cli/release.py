@@ -191,8 +191,9 @@ def create(
     """Create a release, which is immutable.
 
     Running it again with the same content changes nothing; other content under the same version is an error. Warns
-    about everything that a later environment will reject: a missing tag, images whose digest cannot be found, evidence
-    that does not count, cluster-scoped objects. The exit code is 1 if a chart turns out to be unusable within 15 s.
+    about everything that will stop it in a later environment: a missing tag, images whose digest cannot be found,
+    evidence that does not count, cluster-scoped objects. The exit code is 1 if a chart turns out to be unusable within
+    15 s.
     """
     from pydantic import ValidationError
 
@@ -330,7 +331,7 @@ def scope(texts: Sequence[str], *, from_git: bool) -> tuple[ScopeItem, ...]:
 
 
 def _warn(app: App, name: str) -> None:
-    """Wait until the operator has processed the release, then print what later environments will reject.
+    """Wait until the operator has processed the release, then print what will stop it later.
 
     Raises CliError if a chart cannot be used.
     """
@@ -370,9 +371,11 @@ def _check_charts(release: Release, environment: str | None = None) -> None:
 
 
 def _print_warnings(release: Release) -> bool:
-    """Print what later environments will reject. Returns False if this is not known yet."""
+    """Print what will stop the release in later environments. Returns False if this is not known yet."""
     for each in release.status.obstacles:
-        output.note(f"! {', '.join(each.environments)} will reject it: {each.message}")
+        names = ", ".join(each.environments)
+        outlook = f"it will wait before {names}" if each.waits else f"{names} will reject it"
+        output.note(f"! {outlook}: {each.message}")
     promotable = find(release.status.conditions, reasons.PROMOTABLE)
     if promotable is not None and promotable.reason == reasons.LOWER_VERSION:
         output.note(f"! {promotable.message}")

@@ -339,7 +339,7 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         "Open" if current.status.execution is None else "Open when it started", [g for g in gates if not g.closed]
     )
     _show_section("Forecast", promotion_view.forecast(current, zone))
-    _show_section("Later environments will reject this release", _path_ahead(app, current))
+    _show_path_ahead(app, current)
     if not (current.status.phase and current.status.phase.final):
         note_missing_operator(app, root)
 
@@ -350,11 +350,13 @@ def _environment_of(app: App, promotion: Promotion) -> Environment | None:
     return None
 
 
-def _path_ahead(app: App, promotion: Promotion) -> list[str]:
+def _show_path_ahead(app: App, promotion: Promotion) -> None:
     try:
-        return promotion_view.ahead(promotion, get(app, Release, promotion.spec.release_ref.name))
+        release = get(app, Release, promotion.spec.release_ref.name)
     except NotFoundError:
-        return []
+        return
+    verb = "stop" if any(obstacle.waits for obstacle in release.status.obstacles) else "reject"
+    _show_section(f"Later environments will {verb} this release", promotion_view.ahead(promotion, release))
 
 
 def _show_section(title: str, lines: Iterable[str]) -> None:

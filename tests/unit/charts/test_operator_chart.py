@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.kinds import KINDS, LIVING
+from lockflight.operations.discovery import root_in
 from lockflight.settings import Settings
 
 from .helm import ROOT, ChartError, find, names, rights, run, template
@@ -189,6 +190,15 @@ def test_the_policies_know_the_operator_by_the_account_that_is_installed() -> No
     )
     assert "system:serviceaccount:elsewhere:flight" in text
     assert "system:serviceaccount:lockflight-system" not in text
+
+
+def test_everybody_can_learn_another_namespace_from_their_own_rules() -> None:
+    objects, name = template("lockflight", None, "-n", "elsewhere"), "lockflight-operator-namespace"
+    (rule,) = find(objects, "ClusterRole", name)["rules"]
+    assert rule.keys() == {"nonResourceURLs", "verbs"}
+    assert root_in({"status": {"nonResourceRules": [rule]}}) == "elsewhere"
+    assert [each["name"] for each in find(objects, "ClusterRoleBinding", name)["subjects"]] == ["system:authenticated"]
+    assert name not in [each["metadata"]["name"] for each in template("lockflight")]
 
 
 @pytest.mark.parametrize(

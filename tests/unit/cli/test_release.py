@@ -190,6 +190,13 @@ OBSTACLES = {
 }
 
 
+def test_what_only_makes_a_promotion_wait_is_not_called_a_rejection() -> None:
+    obstacle = {"environments": ["uat"], "gate": "Artifacts", "message": "app:1 is not known", "waits": True}
+    api = FakeApi()
+    clock = Clock(lambda _: api.put(release("2.4.0", OBSTACLES | {"obstacles": [obstacle]})))
+    assert run(api, *CREATE, *CHART, clock=clock).stderr.endswith("! it will wait before uat: app:1 is not known\n")
+
+
 @pytest.mark.parametrize("more", [(), ("--wait",)])
 def test_all_later_rejections_are_reported_at_once(more: tuple[str, ...]) -> None:
     api = FakeApi()

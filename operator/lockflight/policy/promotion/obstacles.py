@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase, ChangeRequestStatus
@@ -26,6 +26,14 @@ _CHART_FAULTS: Final = (reasons.RENDER_FAILED, reasons.HELM_STORAGE_SECRET)
 """What no permission from the platform team can resolve."""
 
 
+class _Problem(NamedTuple):
+    """What a gate will say, and whether the promotion then waits instead of being rejected."""
+
+    gate: str
+    message: str
+    waits: bool
+
+
 def environments_to_plan(effective_environments: Mapping[str, EffectiveEnvironment]) -> tuple[str, ...]:
     """Return the environments to plan for: the first one and the strictest one represent all others."""
     names = sorted(
@@ -46,7 +54,7 @@ def find_obstacles(
 
     What is merely missing yet, such as sign-offs, approvals, and evidence, is no obstacle.
     """
-    obstacles: dict[tuple[str, str], list[str]] = {}
+    obstacles: dict[_Problem, list[str]] = {}
     passed = {row.name for row in release.status.environments if row.signed}
     strictest = list(plans.values())[-1] if plans else None
     if isinstance(strictest, PlanProblem) and strictest.reason == reasons.NO_OVERLAY:
@@ -57,16 +65,19 @@ def find_obstacles(
         if name in passed or name not in environments:
             continue
         plan = missing_overlay(release, name) or plans.get(name, strictest)
+        problems = []
         if name in plans and isinstance(plan, PlanProblem) and plan.reason == reasons.RENDER_FAILED:
             # It may be due to the values of this environment, so it says nothing about the others.
-            obstacles.setdefault((reasons.BINDING, plan.message[:_LONGEST]), []).append(name)
+            problems.append(_Problem(reasons.BINDING, plan.message, waits=not plan.final))
         s = snapshot_ahead(release, environments[name], effective_environments[name], plan)
-        for gate, message in (
-            *_permanent_problems(s, now),
-            *_evidence_that_does_not_count(release, effective_environments[name], rights, now),
-        ):
-            obstacles.setdefault((gate, message[:_LONGEST]), []).append(name)
-    return tuple(Obstacle(environments=tuple(n), gate=g, message=m) for (g, m), n in obstacles.items())
+        problems += _permanent_problems(s, now)
+        problems += _evidence_that_does_not_count(release, effective_environments[name], rights, now)
+        for problem in problems:
+            obstacles.setdefault(problem._replace(message=problem.message[:_LONGEST]), []).append(name)
+    return tuple(
+        Obstacle(environments=tuple(names), gate=problem.gate, message=problem.message, waits=problem.waits or None)
+        for problem, names in obstacles.items()
+    )
 
 
 def promotable_reason(obstacles: Sequence[Obstacle], plans: Mapping[str, Plan | PlanProblem]) -> str:
@@ -83,24 +94,25 @@ def _later_environments(effective_environments: Mapping[str, EffectiveEnvironmen
             yield name
 
 
-def _permanent_problems(s: Snapshot, now: datetime) -> Iterator[tuple[str, str]]:
+def _permanent_problems(s: Snapshot, now: datetime) -> Iterator[_Problem]:
     """Yield what only a new version can avoid, and images without a known digest."""
     if isinstance(s.plan, PlanProblem) and s.plan.final:
-        yield reasons.BINDING, s.plan.message
+        yield _Problem(reasons.BINDING, s.plan.message, waits=False)
     if isinstance(s.plan, Plan) and s.effective is not None:
-        yield from ((reasons.BINDING, cause) for cause in islice(unsupported_canaries(s.plan, s.effective.spec), 1))
+        for cause in islice(unsupported_canaries(s.plan, s.effective.spec), 1):
+            yield _Problem(reasons.BINDING, cause, waits=True)
     if isinstance(s.plan, Plan):
         images = artifacts.evaluate(s, now)
         if images.reason in (reasons.IMAGE_NOT_PINNED, reasons.IMAGE_NOT_RESOLVED):
-            yield reasons.ARTIFACTS, images.message
+            yield _Problem(reasons.ARTIFACTS, images.message, waits=images.outcome is not Outcome.DENIED)
     verdict = source.evaluate(s, now)
     if verdict.outcome is Outcome.DENIED:
-        yield reasons.SOURCE, verdict.message
+        yield _Problem(reasons.SOURCE, verdict.message, waits=False)
 
 
 def _evidence_that_does_not_count(
     release: Release, effective: EffectiveEnvironment, rights: Rights, now: datetime
-) -> Iterator[tuple[str, str]]:
+) -> Iterator[_Problem]:
     """Yield evidence that was given but does not count."""
     signed = (effective.spec.entry.signed if effective.spec.entry else None) or ()
     for kind in required_evidence(effective.spec):
@@ -109,9 +121,9 @@ def _evidence_that_does_not_count(
             continue
         row = evidence_status(release, effective.spec, kind, rights, {}, now)
         if row.failed_by:
-            yield reasons.EVIDENCE, f"{kind} failed according to {row.failed_by}"
+            yield _Problem(reasons.EVIDENCE, f"{kind} failed according to {row.failed_by}", waits=not row.final)
         elif not row.given and row.ignored:
-            yield reasons.EVIDENCE, f"evidence {kind} does not count: {'; '.join(row.ignored)}"
+            yield _Problem(reasons.EVIDENCE, f"evidence {kind} does not count: {'; '.join(row.ignored)}", waits=True)
 
 
 def snapshot_ahead(

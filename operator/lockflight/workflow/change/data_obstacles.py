@@ -31,4 +31,4 @@ async def data_obstacles(deps: Deps, release: Release, environment: Environment,
         removals = await find_removals(deps, release, planned, revisions, Action.DEPLOY, fresh=False)
     if isinstance(removals, PlanProblem) or not (refusal := describe_refusal(removals)):
         return []
-    return [Obstacle(environments=(name,), gate=reasons.BINDING, message=truncate(refusal, _MAX_MESSAGE))]
+    return [Obstacle(environments=(name,), gate=reasons.BINDING, message=truncate(refusal, _MAX_MESSAGE), waits=True)]

@@ -54,7 +54,10 @@ async def find_unsupported(
             causes = [await _unsupported_in(deps, release, each, effective) for each in environments[name].by_cluster()]
             if cause := next(filter(None, causes), ""):
                 found.setdefault(truncate(cause, _MAX_OBSTACLE), []).append(name)
-    return tuple(Obstacle(environments=tuple(n), gate=reasons.BINDING, message=text) for text, n in found.items())
+    return tuple(
+        Obstacle(environments=tuple(names), gate=reasons.BINDING, message=text, waits=True)
+        for text, names in found.items()
+    )
 
 
 async def _unsupported_in(
