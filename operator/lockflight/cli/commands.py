@@ -81,13 +81,6 @@ class _ChoiceInAnyCase(click.Choice[str]):
 class Command(click.Command):
     """A command whose usage line contains the required options."""
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        """Choices are accepted in upper and lower case."""
-        super().__init__(*args, **kwargs)
-        for parameter in self.params:
-            if type(parameter.type) is click.Choice and parameter.type.case_sensitive:
-                parameter.type = _ChoiceInAnyCase(parameter.type.choices)
-
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:
         """Arguments, required options, then the rest."""
         parameters = self.get_params(ctx)
@@ -104,6 +97,9 @@ class Command(click.Command):
         if ctx.resilient_parsing:
             return super().parse_args(ctx, args)
         check_repeated_options(ctx, args)
+        for parameter in self.params:
+            if type(parameter.type) is click.Choice and parameter.type.case_sensitive:
+                parameter.type = _ChoiceInAnyCase(parameter.type.choices)
         takes_extra, ctx.allow_extra_args = ctx.allow_extra_args, True
         try:
             extra = super().parse_args(ctx, list(args))
