@@ -11,13 +11,14 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import structlog
 
 import lockflight
 from tests.simulation import sabotage
+from tests.simulation.history import History
 from tests.simulation.search import Played, Summary, play_seed, play_seeds
 from tests.simulation.shrinking import shrink
 from tests.simulation.stories import THEMES, history_of
@@ -36,6 +37,7 @@ def _parser() -> argparse.ArgumentParser:
     which.add_argument("--seed", type=int, help="play one, and print its whole history")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes. Default: one for each core")
     parser.add_argument("--no-shrink", action="store_true", help="only name the findings and their seeds")
+    parser.add_argument("--pages", action="store_true", help="also compare the web pages at the end of each history")
     parser.add_argument("--without-gates", action="store_true", help="switch off each gate in turn")
     source = parser.add_mutually_exclusive_group()
     source.add_argument("--source", type=Path, metavar="CHECKOUT", help="run the operator of another checkout")
@@ -57,7 +59,7 @@ def main() -> int:
     if options.seed is not None:
         return _replay(options)
     summary, kept = Summary(), []
-    for played in play_seeds(_chosen_seeds(options), options.jobs):
+    for played in play_seeds(_chosen_seeds(options), options.jobs, _author(options)):
         is_news = any(finding not in summary.seeds for finding in played.outcome.findings)
         for finding in (each for each in played.outcome.findings if each not in summary.seeds):
             print(f"seed {played.seed} breaks {finding}", flush=True)
@@ -71,6 +73,15 @@ def main() -> int:
     return int(bool(summary.seeds))
 
 
+def _author(options: argparse.Namespace) -> Callable[[int], History]:
+    if not options.pages:
+        return history_of
+    # The operator of another checkout may have no pages.
+    from tests.simulation.pages import history_with_pages
+
+    return history_with_pages
+
+
 def _chosen_seeds(options: argparse.Namespace) -> Iterable[int]:
     if options.minutes is None:
         return options.seeds or range(2 * len(THEMES))
@@ -80,7 +91,7 @@ def _chosen_seeds(options: argparse.Namespace) -> Iterable[int]:
 
 
 def _replay(options: argparse.Namespace) -> int:
-    played, summary = play_seed(options.seed), Summary()
+    played, summary = play_seed(options.seed, _author(options)), Summary()
     print(*played.outcome.story, sep="\n", end="\n\n", flush=True)
     summary.add(played)
     _report(summary, [played], options)
@@ -89,15 +100,16 @@ def _replay(options: argparse.Namespace) -> int:
 
 def _report(summary: Summary, kept: list[Played], options: argparse.Namespace) -> None:
     source = ["--source", str(options.source)] if options.source else ["--undo", options.undo] if options.undo else []
+    pages = ["--pages"] if options.pages else []
     for finding, seeds in summary.seeds.items():
         played = next(each for each in kept if each.seed == seeds[0])
         if options.no_shrink:
             print(f"Broken: {finding}")
         else:
-            _, outcome = shrink(history_of(played.seed), played.outcome, finding)
+            _, outcome = shrink(_author(options)(played.seed), played.outcome, finding)
             print(f"Broken: {next(each for each in outcome.findings if each == finding)}", *outcome.story, sep="\n")
         others = f" (also {', '.join(map(str, seeds[1:6]))})" if seeds[1:] else ""
-        command = shlex.join(["python", "-m", "tests.simulation", "--seed", str(played.seed), *source])
+        command = shlex.join(["python", "-m", "tests.simulation", "--seed", str(played.seed), *pages, *source])
         print(f"To replay it{others}: {command}\n", flush=True)
     print(f"{len(summary.seeds)} kinds of findings." if summary.seeds else "No findings.")
 
