@@ -163,7 +163,8 @@ def approve(
 ) -> None:
     """Approve the changes on the agenda, one by one, except those that are left out.
 
-    Shows each change and asks. Each approval is bound to the plan that was shown.
+    Shows each change and asks. Each approval is bound to the plan that was shown. With --yes, changes with a history,
+    such as a rejection, a condition, or a rollback, are left out: approve those by name.
     """
     items = _agenda(app, meeting, selector, root, everywhere=False)
     ratify = [change for change in items.to_review if owes_ratification(change)]
@@ -179,6 +180,10 @@ def approve(
             continue
         if not view.can_be_decided(change):
             output.note(f"{name}: cannot be decided yet: {change.status.waits_for or 'not processed'}")
+            continue
+        if yes and (history := view.from_history(change, items.zone)):
+            command = app.command(f"approve {name} --role {role or 'ROLE'}")
+            output.note(f"{name}: left out, to be discussed. {'. '.join(history)}. To approve it: {command}")
             continue
         if too_early := why_not_ready(change):
             output.note(f"{name}: not ready. {too_early}. To leave it out, add --except {name}")
@@ -225,7 +230,7 @@ def _check_other_stacks(app: App, items: view.Agenda, selector: str | None, role
 @_meeting
 @selector_option
 @_everywhere
-@click.option("--present", multiple=True, metavar="NAME", help="Who attended without deciding; repeat.")
+@click.option("--present", multiple=True, metavar="NAME", help="Who attended; repeat.")
 @click.option("--absent", multiple=True, metavar="NAME", help="Who was invited and did not attend; repeat.")
 @document_options
 @root_option
@@ -242,9 +247,10 @@ def minutes(
     delivery: Delivery,
     root: str,
 ) -> None:
-    """Write the minutes of a day: attendance, decisions, conditions, and deferred items.
+    """Write the minutes of a day: who decided, decisions, conditions, and deferred items.
 
-    Prints Markdown, or writes a document that can be signed: --file minutes.pdf. Whoever decided attended.
+    Prints Markdown, or writes a document that can be signed: --file minutes.pdf. Attendance is listed only if you
+    give it.
     """
     items = _agenda(app, meeting, selector, root, everywhere=all_namespaces)
     if app.as_data and not (delivery.form or delivery.target):

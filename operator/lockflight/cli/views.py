@@ -33,6 +33,7 @@ from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
 from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
 from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
+from lockflight.operations.agenda import ServerListing, read_histories
 from lockflight.operations.dead_ends import read_way
 from lockflight.operations.stacks import read_fates
 from lockflight.policy.environments.fates import Fates
@@ -400,6 +401,7 @@ def diff(app: App, change: str) -> None:
 def read_change_diff(app: App, change: ChangeRequest) -> ChangeDiff:
     """Read everything that is shown about a change."""
     stack = change.metadata.namespace
+    (change,) = read_histories(ServerListing(app), (change,))
     environments = {e.metadata.name: e for e in list_all(app, Environment, stack)}
     return change_view.change_diff(change, _maybe_release(app, change), environments, list_all(app, Promotion, stack))
 

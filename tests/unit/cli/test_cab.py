@@ -55,6 +55,19 @@ def test_the_agenda_as_data_has_plan_digests() -> None:
     assert (item["name"], item["planDigest"], item["approvals"]) == ("chg-1", OTHER, "0/2 cab")
 
 
+def test_approve_without_asking_leaves_out_what_has_a_history() -> None:
+    rejected = decided("chg-0", decision="Rejected", comment="no load test")
+    rejected["status"]["phase"] = "Rejected"
+    found = api(rejected, change("chg-1"))
+    result = run(found, "cab", "approve", "--role", "cab", "--yes")
+    assert "chg-1: left out, to be discussed. Rejected by alice: no load test (the same plan" in result.stderr
+    assert approvals(found, "chg-1") == []
+
+    result = run(found, "approve", "chg-1", "--role", "cab", "--yes")
+    assert "Rejected by alice: no load test" in result.output
+    assert len(approvals(found, "chg-1")) == 1
+
+
 def test_approve_skips_the_exceptions_and_binds_each_approval_to_its_plan() -> None:
     found = api(change("chg-1"), change("chg-2", planDigest=DIGEST), change("chg-7"), change("chg-8", phase="Assess"))
     result = run(found, "cab", "approve", "--role", "cab", "--except", "chg-7", "--yes")

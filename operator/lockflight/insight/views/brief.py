@@ -15,6 +15,7 @@ from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import roles_asked
 from lockflight.policy.changes.removals import LOSSES, describe_removals
 from lockflight.policy.changes.story import Concern, Story, story_of
+from lockflight.policy.environments.fates import Fate, Fates
 from lockflight.policy.plans.difference import join_names
 
 MAX_LINES: Final = 6
@@ -140,6 +141,13 @@ def history_beside_topics(change: ChangeRequest) -> Story:
         return concern.is_own and event.type is EventType.DEFERRED and (event.by, event.role, event.comment) in standing
 
     return replace(story, concerns=tuple(concern for concern in story.concerns if not is_topic(concern)))
+
+
+def taken_back_since(change: ChangeRequest, fates: Fates) -> list[Fate]:
+    """The rollbacks of what it deployed that its history lacks: that is no longer written once the change has ended."""
+    told = {concern.event.promotion for concern in story_of(change).concerns}
+    taken_back = (fate for fate in fates.of_change(change) if fate.is_taken_back)
+    return [fate for fate in taken_back if fate.ended_by is None or fate.ended_by.metadata.name not in told]
 
 
 def replaced(change: ChangeRequest) -> tuple[str, ...]:

@@ -117,40 +117,23 @@ class Past:
                 )
 
 
-def lacks_history(changes: Iterable[ChangeRequest]) -> bool:
-    """Whether ``with_histories`` has anything to do: an older operator has planned one of the open changes."""
-    return any(map(_lacks_history, changes))
+def lacks_history(change: ChangeRequest) -> bool:
+    """Whether it is an open change that an older operator has planned."""
+    status = change.status
+    has_ended = status.phase is not None and status.phase.ended
+    return status.history is None and status.plan_digest is not None and not has_ended
 
 
-def _lacks_history(change: ChangeRequest) -> bool:
-    has_ended = change.status.phase is not None and change.status.phase.ended
-    return change.status.history is None and change.status.plan_digest is not None and not has_ended
-
-
-def with_histories(
-    changes: Iterable[ChangeRequest],
-    promotions: Iterable[Promotion],
-    releases: Iterable[Release],
-    unread: Collection[str] = (),
-    others: Iterable[ChangeRequest] = (),
-) -> list[ChangeRequest]:
-    """The changes, each open one with a history: that of the operator, or else what these objects tell.
-
-    ``unread`` are the namespaces of which objects are missing, and ``others`` further changes to look at.
-    """
-    changes = list(changes)
-    if not lacks_history(changes):
-        return changes
-    past = Past((*changes, *others), promotions, releases)
-
-    def completed(change: ChangeRequest) -> ChangeRequest:
-        history = past.history(change)
-        if missing := sorted({stack for stack, _ in releases_of(change) if stack in unread}):
-            problem = f"you may not list all changes, promotions, and releases in {', '.join(missing)}"
-            history = history.with_fields(incomplete=problem)
-        return change.with_fields(status=change.status.with_fields(history=history))
-
-    return [completed(change) if _lacks_history(change) else change for change in changes]
+def with_history(change: ChangeRequest, past: Past, unread: Collection[str] = ()) -> ChangeRequest:
+    """The change with the history that a person can read. ``unread`` are the namespaces in which they cannot."""
+    history, namespaces = (
+        past.history(change),
+        {change.metadata.namespace, *(stack for stack, _ in releases_of(change))},
+    )
+    if missing := sorted(namespaces.intersection(unread)):
+        problem = f"you may not list all changes, promotions, and releases in {', '.join(missing)}"
+        history = history.with_fields(incomplete=problem)
+    return change.with_fields(status=change.status.with_fields(history=history))
 
 
 # Events in a change

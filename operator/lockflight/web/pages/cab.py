@@ -19,7 +19,7 @@ from lockflight.insight.documents.model import Document
 from lockflight.insight.views import agenda as view
 from lockflight.insight.views import brief
 from lockflight.insight.views.minutes import minutes_document
-from lockflight.operations.agenda import read_agenda
+from lockflight.operations.agenda import read_agenda, read_histories
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.times import InvalidTime, read_day
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
@@ -163,9 +163,12 @@ async def decide(visit: Visit) -> web.Response:
     if "send" not in form or errors:
         objects = await visit.objects(await visit.stacks())
         changes = [objects.get(ChangeRequest, each.namespace, each.name) for each in ticked]
-        rows = [(each, change) for each, change in zip(ticked, changes, strict=True) if change is not None]
+        existing = [each for each, change in zip(ticked, changes, strict=True) if change is not None]
+        rows = list(zip(existing, read_histories(objects, list(filter(None, changes))), strict=True))
         if not rows:
             raise web.HTTPNotFound(text="None of these changes exists where you may read changes: reload the agenda.")
+        # Something may have happened since the agenda was shown.
+        is_approval = ticked[0].given.decision == "Approved"
         unsent = Unsent.of(form, errors if "send" in form else None)
         return visit.page(
             "cab_look.html",
@@ -174,6 +177,7 @@ async def decide(visit: Visit) -> web.Response:
             view=view,
             brief=brief,
             rows=rows,
+            left_out=[each for each, change in rows if is_approval and view.from_history(change)],
             given=ticked[0].given,
             unsent=unsent,
         )
@@ -267,7 +271,7 @@ async def _items(visit: Visit, objects: ReadableObjects, changes: Iterable[Chang
 
 
 def _start(change: ChangeRequest, now: datetime) -> datetime:
-    return change.spec.schedule.start if change.spec.schedule else now
+    return view.earliest_start(change) or now
 
 
 def _meetings(visit: Visit, objects: ReadableObjects, stacks: Iterable[str]) -> list[Meeting]:

@@ -16,9 +16,10 @@ from lockflight.api.release import Release
 from lockflight.insight.decisions import drift_of_record
 from lockflight.insight.views import brief, measurements
 from lockflight.insight.views import change as view
-from lockflight.insight.views.agenda import HIGH_RISK, risk, to_discuss
+from lockflight.insight.views.agenda import HIGH_RISK, risk, topics_of
 from lockflight.insight.views.change import subject
 from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding_rows
+from lockflight.operations.agenda import read_histories
 from lockflight.policy.approvals.required import barred_from_reviewing
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_confirm, roles_required
@@ -45,7 +46,10 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     """``/changes/{stack}/{name}``. ``refused`` is why the API server did not accept a decision."""
     change = await find_change(visit)
     stack, name = change.metadata.namespace, change.metadata.name
-    material, objects = await read(visit, change), await visit.objects((stack,))
+    stacks = list(dict.fromkeys((stack, *(each.stack for each in change.spec.releases or ()))))
+    objects = await visit.objects(stacks)
+    (change,) = read_histories(objects, (change,))
+    material = await read(visit, change)
     environment = objects.get(Environment, stack, change.spec.environments[0])
     is_in_review = change.status.phase is ChangePhase.REVIEW
     return visit.page(
@@ -58,6 +62,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         what=subject(change),
         risk=risk(change),
         found=material,
+        taken_back=brief.taken_back_since(change, objects.fates(stacks)) if change.status.used_by else [],
         facts=[fact for fact in view.facts(material, visit.zone, brief=True) if fact.label != "risk"],
         view=view,
         brief=brief,
@@ -91,7 +96,7 @@ def _warnings(material: view.ChangeDiff) -> list[str]:
     """What nobody should miss who reads only the top of the page."""
     drifted = [f"what runs in {each.name} was changed by hand" for each in material.environments if each.drift]
     unhealthy = [f"{each.title} failed" for each in material.measured if each.analysis.state is AnalysisState.FAILED]
-    return [*(topic for topic in to_discuss(material.change) if topic != HIGH_RISK), *drifted, *unhealthy]
+    return [*(topic for topic in topics_of(material.change) if topic != HIGH_RISK), *drifted, *unhealthy]
 
 
 async def find_change(visit: Visit) -> ChangeRequest:
