@@ -48,7 +48,7 @@ SUITES = (
     ),
     Suite("simulation", (("simulate",),)),
     Suite("upgrade", (("test-upgrade",),), needs=(needs.history,)),
-    Suite("demo", (("clean",), ("demo",)), 60, in_new_clone=True),
+    Suite("demo", (("clean",), ("demo",), ("demo", "TOUR=1")), 60, in_new_clone=True),
     Suite("image", (("test-image",),), 60, (needs.root_on_linux,)),
     Suite(
         "image-python",
