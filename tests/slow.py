@@ -46,6 +46,7 @@ SLOW = (
     "tests/workflow/test_covered_releases.py",
     "tests/workflow/test_dependents.py",
     "tests/workflow/test_deployers.py",
+    "tests/workflow/test_history.py",
     "tests/workflow/test_many_stacks.py",
     "tests/workflow/test_metrics.py",
     "tests/workflow/test_quarter.py",
