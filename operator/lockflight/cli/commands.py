@@ -125,6 +125,16 @@ def _with_advice(error: click.NoSuchOption, ctx: click.Context) -> click.NoSuchO
     return click.NoSuchOption(option, f"No such option {option!r}. {advice}", ctx=ctx) if advice else error
 
 
+def _help_of(ctx: click.Context, words: Sequence[str]) -> str:
+    """The help of the command that the first of the words name."""
+    for word in words:
+        command = ctx.command.get_command(ctx, word) if isinstance(ctx.command, click.Group) else None
+        if command is None:
+            break
+        ctx = click.Context(command, parent=ctx, info_name=word)
+    return ctx.get_help()
+
+
 class Group(click.Group):
     """A group of commands that suggests a command for an unknown name."""
 
@@ -143,9 +153,7 @@ class Group(click.Group):
         if name in self.list_commands(ctx) or name.startswith("-"):
             return super().resolve_command(ctx, args)
         if name == "help" and not ctx.resilient_parsing:
-            if args[1:] and not args[1].startswith("-"):
-                return self.resolve_command(ctx, [*args[1:], "--help"])
-            click.echo(ctx.get_help())
+            click.echo(_help_of(ctx, args[1:]))
             ctx.exit()
         if name in self.renamed:
             msg = f"{name!r} is now called {self.renamed[name]!r}: {ctx.command_path} {self.renamed[name]}"

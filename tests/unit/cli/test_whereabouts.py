@@ -1,6 +1,7 @@
 """Commands find the caller's stacks and the operator's namespace."""
 
 from collections.abc import Sequence
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -8,7 +9,8 @@ from lockflight.api.kinds import Kind
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import ForbiddenError, NotFoundError
 from lockflight.operations.discovery import DEFAULT_ROOT, ROOT_PATH, root_in
-from tests.unit.cli.fakes import FakeApi, data, environment, promotion, release, run
+from lockflight.web.discovery import root_and_own_stacks
+from tests.unit.cli.fakes import Clock, FakeApi, data, environment, promotion, release, run
 
 FREEZE = ("freeze", "now", "--reason", "outage")
 WHY = ("why", "payments-2.4.0-production")
@@ -182,6 +184,22 @@ def test_the_operator_is_found_in_another_namespace(member_of: list[str] | None,
 def test_a_freeze_for_all_stacks_knows_their_environments_in_another_namespace() -> None:
     api = Company("payments", root="delivery")
     assert (run(api, "-n", "delivery", *FREEZE, "--env", "production").exit_code, api.frozen()) == (0, ["delivery"])
+
+
+def test_a_new_release_is_watched_for_warnings_in_another_namespace() -> None:
+    api, clock = Company("payments", root="delivery"), Clock()
+    create = ("release", "create", "--application", "payments", "--version", "2.5.0")
+    assert run(api, *create, "--chart", "oci://registry.example/payments", clock=clock).exit_code == 0
+    assert clock.slept
+
+
+@pytest.mark.parametrize(("root", "requests"), [(DEFAULT_ROOT, 1), ("delivery", 2)])
+async def test_the_pages_find_the_same(root: str, requests: int) -> None:
+    api = Company("payments", member_of=["payments"], root=root)
+    person = Mock(own_rules=AsyncMock(side_effect=api.own_rules))
+    assert await root_and_own_stacks(person, None) == (root, ["payments"])
+    assert len(api.searches) == requests
+    assert await root_and_own_stacks(person, "chosen") == ("chosen", [])
 
 
 def test_the_option_wins_over_the_variable_and_that_over_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
