@@ -14,10 +14,11 @@ from lockflight.insight.views.agenda import facts_to_decide, to_discuss
 from lockflight.policy.changes.story import story_of
 from lockflight.policy.notifications.requests import change_requests, review_requests
 from lockflight.ports.errors import UnreachableError
+from lockflight.workflow.audit.trail import seal_change
 from lockflight.workflow.gather.snapshot import effective_environment
 from tests.workflow.bank import BOARD, Bank
 from tests.workflow.tickets import waiting_for_ticket
-from tests.workflow.world import PRODUCTION, ROOT, FakeWorld
+from tests.workflow.world import PRODUCTION, ROOT, FakeWorld, World
 
 TWO = {**PRODUCTION, "changeControl": {"normal": {"approvals": [{"role": "cab", "count": 2}]}}}
 REJECTED = "Rejected by alice: no load test (the same plan, in change first, "
@@ -116,6 +117,29 @@ async def test_a_waiting_change_learns_of_a_later_rejection_and_keeps_its_approv
     after = await read(fake, "first")
     assert to_discuss(after)[0].startswith("Rejected by alice: no")
     assert (after.status.plan_digest, after.status.approvals_summary) == (before.status.plan_digest, "1/2 cab")
+
+
+async def test_a_waiting_change_learns_of_a_rejection_that_was_deleted_at_once(fake: FakeWorld) -> None:
+    await fake.change("other", await raised(fake))
+    await fake.settle()
+    await fake.approve("other", "alice", "Rejected", comment="no")
+    await seal_change(fake.process.deps, ChangeRequest.model_validate(await fake.raw("ChangeRequest", "other")))
+    await fake.delete("ChangeRequest", "other")
+    await fake.restart()
+    assert (await told(fake, "first"))[0].startswith("Rejected by alice: no (the same plan, in change other")
+
+
+async def test_the_api_server_stores_the_history(world: World) -> None:
+    await world.environment("production", PRODUCTION)
+    release = await world.release("1.0.0")
+    await world.change("first", release)
+    await world.settle()
+    await world.approve("first", "alice", "Rejected", comment="no")
+    await world.settle()
+    await world.change("second", release)
+    await world.settle()
+    (event,) = (await world.status("ChangeRequest", "second"))["history"]["events"]
+    assert (event["type"], event["by"], event["comment"], event["change"]) == ("Rejected", "alice", "no", "first")
 
 
 async def test_a_condition_is_told_while_open_once_confirmed_and_in_the_next_change(fake: FakeWorld) -> None:

@@ -6,12 +6,19 @@ from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
 from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment
-from lockflight.api.history import ChangeTrain, HistoryEvent
+from lockflight.api.history import ChangeTrain, EventType, HistoryEvent
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.lasting import rejection_subject
 from lockflight.policy.calendar.boarding import calendar_key
-from lockflight.policy.changes.past import Past, recorded_rejections, recorded_resumption, releases_of, subjects_of
+from lockflight.policy.changes.past import (
+    Past,
+    decision_events,
+    recorded_rejections,
+    recorded_resumption,
+    releases_of,
+    subjects_of,
+)
 from lockflight.policy.terms.versions import version_order
 from lockflight.ports.errors import PortError
 from lockflight.workflow.change.context import records_of
@@ -31,27 +38,35 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
     planned = change.with_fields(status=status)
     releases = [release for name in releases_of(change) if (release := deps.store.get(Release, *name))]
     recorded, problem = list[HistoryEvent](), None
-    if _needs_trail(change):
-        try:
+    try:
+        if not change.spec.removes and await _needs_trail(deps, change, releases):
             recorded = await _recorded_events(deps, planned, releases)
-        except PortError as error:
-            problem = truncate(f"the audit trail cannot be read: {error}", 512)
+    except PortError as error:
+        problem = truncate(f"the audit trail cannot be read: {error}", 512)
     history = _past(deps, change, releases).history(planned, recorded).with_fields(incomplete=problem)
     train = min(_trains(deps, planned, releases), key=lambda each: each.start, default=None)
     return status.with_fields(history=history, train=train)
 
 
-def _needs_trail(change: ChangeRequest) -> bool:
-    """Until it was read with a plan. What happens from then on is seen in the objects, and kept in the status."""
+async def _needs_trail(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> bool:
+    """Until it was read with a plan, and if it has a rejection whose change was gone before this one saw it.
+
+    Everything else is seen in the objects, and kept in the status. Raises PortError.
+    """
     history = change.status.history
-    return history is None or history.incomplete is not None or change.status.plan_digest is None
+    if history is None or history.incomplete is not None or change.status.plan_digest is None:
+        return True
+    if any(event.type is EventType.REJECTED for event in (*history.events, *decision_events(change))):
+        return False
+    subjects = (rejection_subject(release, name) for release in releases for name in change.spec.environments)
+    return any([await deps.audit.sealed(each.namespace, each.uid, AuditAction.RELEASE_REJECTED) for each in subjects])
 
 
 async def _recorded_events(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> list[HistoryEvent]:
     """No request is made for a release that was never rejected or on hold. Raises PortError."""
     events: list[HistoryEvent] = []
     refusals: list[AuditRecordSpec] | None = None
-    for release in () if change.spec.removes else releases:
+    for release in releases:
         stack = release.metadata.namespace
         if (last := await deps.audit.rule(release.kind, stack, release.metadata.name)) is not None:
             events += recorded_resumption(release, last.spec)

@@ -1,0 +1,34 @@
+"""A ticket tells its approvers what happened to the release before, and that voids nothing."""
+
+
+async def test_the_ticket_of_a_plan_that_comes_back_has_its_rejection(rig):
+    first = await rig.submitted(promote=False)
+    rig.people.reject(first, "alice", "no load test")
+    await rig.until(lambda: rig.change["phase"] == "Rejected" and "finished" in rig.record["reported"])
+    spec = (await rig.fake.raw("ChangeRequest", "chg-1"))["spec"]
+    await rig.fake.delete("ChangeRequest", "chg-1")
+    await rig.fake.create("ChangeRequest", "chg-1", spec)
+    await rig.until(lambda: "submitted" in rig.record.get("reported", ()))
+
+    second = rig.record["number"]
+    assert second != first
+    assert "History: Rejected by alice" in rig.people.description(second)
+    assert rig.people.comments(second) == []
+
+
+async def test_what_happens_later_is_one_comment_and_the_approval_still_counts(rig):
+    number = await rig.submitted(promote=False)
+    description = rig.people.description(number)
+    rig.people.approve(number, "alice")
+    await rig.until(lambda: rig.decisions)
+    for hold in ({"reason": "CVE-1"}, None):
+        await rig.fake.edit("Release", "payments-1.0.0", hold=hold)
+        await rig.run(10)
+    await rig.restart()
+    await rig.run(10)
+
+    (comment,) = rig.people.comments(number)
+    assert "Put on hold: CVE-1" in comment
+    assert (rig.people.numbers(), rig.people.description(number)) == ([number], description)
+    await rig.promote()
+    await rig.deployed()
