@@ -2,7 +2,7 @@
 
 import hashlib
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -87,6 +87,7 @@ FORMAT: Final = "lockflight.dev/evidence-pack/v1"
 MANIFEST: Final = "manifest.json"
 SIGNATURE: Final = "manifest.json.sig"
 REPORT: Final = "report.md"
+CHANGES: Final = "changes.csv"
 
 
 class InvalidPack(ValueError):  # noqa: N818
@@ -122,9 +123,16 @@ def pack(
     objects: Mapping[str, Sequence[Mapping[str, Any]]],
     report: str,
     made_at: datetime,
+    scope: Mapping[str, Any] | None = None,
+    changes: str | None = None,
 ) -> dict[str, bytes]:
-    """The files of a pack, without a signature. Records are given in the order of their chain."""
+    """The files of a pack, without a signature. Records are given in the order of their chain.
+
+    The pack of a period also has its ``scope``, and its ``changes`` as CSV.
+    """
     files = {REPORT: report.encode()}
+    if changes is not None:
+        files[CHANGES] = changes.encode("utf-8-sig")
     for stack, records in chains.items():
         files[records_file(stack)] = _json_lines(record.dump() for record in records)
     for stack, objects_of_stack in objects.items():
@@ -138,7 +146,27 @@ def pack(
             for name, content in sorted(files.items())
         ],
     }
-    return {MANIFEST: rfc8785.dumps(manifest), **files}
+    return {MANIFEST: rfc8785.dumps(manifest | ({"scope": dict(scope)} if scope else {})), **files}
+
+
+def part_for_period(
+    chain: Sequence[AuditRecord], begin: datetime, end: datetime, subjects: Container[str]
+) -> Sequence[AuditRecord]:
+    """The unbroken part of a chain with all records of [begin, end), and all about the UIDs in ``subjects``.
+
+    It has a record on each side of the period, where the chain does: their links prove that none in it is missing.
+    """
+    times = [record.spec.instant for record in chain]
+    before = next((index for index, at in enumerate(times) if at >= begin), len(chain)) - 1
+    after = max((index for index, at in enumerate(times) if at < end), default=-1) + 1
+    about = [index for index, record in enumerate(chain) if record.spec.subject.uid in subjects]
+    return chain[max(0, min([before, *about])) : max([after, *about]) + 1]
+
+
+def scope_of(files: Mapping[str, bytes]) -> Mapping[str, Any] | None:
+    """Period, tier, and stacks of a pack; None if it has whole chains. Raises InvalidPack."""
+    scope = _manifest(files).get("scope")
+    return scope if isinstance(scope, dict) else None
 
 
 def chains_of(files: Mapping[str, bytes]) -> tuple[Chain, ...]:
@@ -252,6 +280,7 @@ def rules_on(records: Iterable[AuditRecord], instant: datetime) -> tuple[AuditRe
     return tuple(r for _, r in sorted(latest.items()) if r.spec.key != DELETED_RULE_KEY)
 
 
+_IN_FORCE: Final = "in force"
 _GOVERNED: Final = ("ChangeSystem", "Environment", "FreezeWindow", "ReleaseCalendar")
 """Kinds for which governance requires approvals."""
 _DECISIONS: Final = {
@@ -283,6 +312,11 @@ class RuleVersion:
         """Number of the version."""
         recorded = self.record.spec.facts.get("generation")
         return int(recorded) if recorded is not None else None
+
+    @property
+    def is_in_force(self) -> bool:
+        """Whether it had the approvals that it needed."""
+        return self.state.startswith(_IN_FORCE)
 
     def data(self) -> dict[str, Any]:
         """What the record itself does not say."""
@@ -327,9 +361,9 @@ def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: M
     """Whether the version was in force. New freezes are in force at once."""
     kind, new = record.spec.subject.kind, record.spec.facts.get("generation") == 1
     if kind in CHART_VALUES_KINDS and needs:
-        return "in force where the baseline is approved"
+        return f"{_IN_FORCE} where the baseline is approved"
     if kind not in _GOVERNED or not needs or (kind == "FreezeWindow" and new):
-        return "in force"
+        return _IN_FORCE
     decisions_by_person = {(decider(row), str(row.get("role"))): row["decision"] for row in decisions}
     if any(row["decision"] == "Rejected" for row in decisions):
         return "rejected: nothing could be promoted under it"
@@ -338,7 +372,7 @@ def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: M
         for role in needs
     }
     missing = [f"{count - counts[role]} of {role}" for role, count in needs.items() if counts[role] < count]
-    return f"not approved: lacked {', '.join(missing)}" if missing else "in force"
+    return f"not approved: lacked {', '.join(missing)}" if missing else _IN_FORCE
 
 
 def _required(record: AuditRecord, records: Iterable[AuditRecord], instant: datetime) -> dict[str, int]:

@@ -15,11 +15,13 @@ from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.insight.recorded_fates import LOCKFLIGHT, RecordedFates, name_in
 from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.approvals.required import same_person
 from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON
 from lockflight.policy.changes.authorization import counted_approvals
 from lockflight.policy.changes.emergency import emergency_approvers
+from lockflight.policy.environments.fates import Fate
 from lockflight.policy.terms.persons import BUILT_IN
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
@@ -254,6 +256,52 @@ class RecordedChange:
     """How the promotion as a whole has ended."""
     went_wrong: bool = False
     """Whether it has ended as anything but a healthy success."""
+    fate: Fate | None = None
+    """What became of the release that it brought, also after the period."""
+    freezes: tuple[str, ...] = ()
+    """The freezes that were active, and did not stop it."""
+
+    @property
+    def at(self) -> datetime:
+        """When it began."""
+        return _happened_at(self.record)
+
+    @property
+    def title(self) -> str:
+        """What was done, such as "Rollback to payments 2.3.1"."""
+        release = f"{self.application} {self.record.spec.facts.get('version')}"
+        return {
+            RecordedKind.DEPLOYMENT: f"Deployment of {release}",
+            RecordedKind.ROLLBACK: f"Rollback to {release}",
+            RecordedKind.REMOVAL: f"Removal of {release}",
+            RecordedKind.ACTIVITY: self.what,
+            RecordedKind.BY_HAND: f"Change by hand to {self.application}",
+            RecordedKind.REVERT: f"Revert of drift of {self.application}",
+        }[self.kind]
+
+    @property
+    def started_by(self) -> tuple[str, ...]:
+        """``by``, with "Lockflight" for the operator."""
+        if self.record.spec.action is AuditAction.APPLIED:
+            return (name_in(self.record, self.record.spec.facts.get("creator")),)
+        return (LOCKFLIGHT,) if self.kind is RecordedKind.REVERT else self.by
+
+    @property
+    def reason(self) -> str | None:
+        """Why it was asked for, in the words of whoever did."""
+        return self.record.spec.facts.get("statedReason")
+
+    @property
+    def change_key(self) -> tuple[str, str] | None:
+        """Namespace and name of its change. A bulk change is in the operator's namespace."""
+        namespace, _, name = (self.change or "").rpartition("/")
+        return (namespace or self.record.spec.stack, name) if name else None
+
+    @property
+    def change_uid(self) -> str | None:
+        """The UID of its change, if the record has it."""
+        spec = self.record.spec
+        return spec.subject.uid if spec.subject.kind == "ChangeRequest" else (spec.facts.get("change") or {}).get("uid")
 
     @property
     def place(self) -> str:
@@ -264,7 +312,7 @@ class RecordedChange:
         """The change for tables and programs."""
         spec = self.record.spec
         return {
-            "at": f"{_happened_at(self.record):%Y-%m-%dT%H:%M:%SZ}",
+            "at": f"{self.at:%Y-%m-%dT%H:%M:%SZ}",
             "kind": self.kind.value,
             "stack": spec.stack,
             "environment": self.environment,
@@ -280,6 +328,9 @@ class RecordedChange:
             "hash": spec.hash,
             "ticket": self.ticket.data() if self.ticket else None,
             "cluster": self.cluster,
+            "fate": self.fate.dump() if self.fate else None,
+            "freezes": list(self.freezes),
+            "reason": self.reason,
         }
 
 
@@ -403,6 +454,7 @@ class _Context:
         self._starts: dict[tuple[str, str], list[AuditRecordSpec]] = {}
         self._under_change: dict[tuple[str, str], list[AuditRecordSpec]] = {}
         self._targets: set[tuple[str, str, str]] = set()
+        self._fates = RecordedFates(records)
         for record in records:
             spec = record.spec
             change_key = spec.stack, spec.subject.uid
@@ -467,6 +519,8 @@ class _Context:
             not_started=tuple(name for name, state in states.items() if state == "NotStarted"),
             promotion_phase=ended.get("phase"),
             went_wrong=outcome not in ("", Phase.SUCCEEDED),
+            fate=self._fates.of(record),
+            freezes=_freezes_of_start(spec),
         )
 
     def _activity(self, record: AuditRecord) -> Iterator[RecordedChange]:
@@ -521,6 +575,18 @@ class _Context:
 
     def _tier(self, stack: str, environment: str) -> str | None:
         return self._tiers.get((stack, environment)) or None
+
+
+def _freezes_of_start(start: AuditRecordSpec) -> tuple[str, ...]:
+    """The active freezes that it passed, as namespace/name."""
+    if "authorization" in start.facts:
+        return tuple(passed["freeze"] for passed in start.facts["authorization"].get("freezes") or ())
+    verdicts = (each for each in start.facts.get("verdicts") or () if each.get("gate") == reasons.FREEZE)
+    return tuple(name for each in verdicts for name in _OLDER_EXEMPTION.findall(each.get("message", "")))
+
+
+_OLDER_EXEMPTION: Final = re.compile(r"(?:^exempt from|\);) freeze (\S+) \(")
+"""The only place where records without ``authorization`` name them. They never change."""
 
 
 def _outcome_in(cluster: str, end: Mapping[str, Any]) -> str:

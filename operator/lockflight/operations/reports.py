@@ -2,9 +2,10 @@
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import PurePosixPath
+from typing import Self
 from zoneinfo import ZoneInfo
 
 from lockflight.api.auditrecord import AuditRecord
@@ -17,7 +18,9 @@ from lockflight.insight.documents.model import Document, Material
 from lockflight.insight.documents.overview import Completeness, SharedRecords, audit_overview, shared_records
 from lockflight.insight.documents.sources import T, read_material
 from lockflight.insight.population import RecordedChange, recorded_changes
+from lockflight.insight.ratifications import Ratifications
 from lockflight.insight.views import audit as view
+from lockflight.insight.views.exceptions import ExceptionList, find_exceptions
 from lockflight.operations.errors import (
     CliError,
     ForbiddenError,
@@ -27,8 +30,8 @@ from lockflight.operations.errors import (
 from lockflight.operations.objects import get, list_all
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import calendars_of_stack, objects_in_root, zone_of_calendars
-from lockflight.operations.trail import check, records, stacks
-from lockflight.policy.audit.chain import Finding
+from lockflight.operations.trail import observe, records, stacks
+from lockflight.policy.audit.chain import Finding, Flaw
 from lockflight.ports.audit import Archive
 from lockflight.writers.csv import write_table
 
@@ -37,6 +40,47 @@ CHANGE_SIGNATURES = ("Change manager", "Implementer", "Reviewer")
 
 
 OVERVIEW_SIGNATURES = ("Prepared by", "Internal audit")
+
+
+@dataclass(frozen=True, slots=True)
+class AuditReport:
+    """What the records say about a scope. The auditor's page, its downloads, and the commands all show this."""
+
+    scope: view.Scope
+    period: view.Period
+    shared: SharedRecords
+    changes: tuple[RecordedChange, ...]
+    ratifications: Ratifications
+
+    @classmethod
+    def of(cls, scope: view.Scope, period: view.Period, shared: SharedRecords) -> Self:
+        """From the records that were checked for this scope."""
+        changes = recorded_changes(period.records, scope.begin, scope.end, scope.tier)
+        return cls(scope, period, shared, changes, Ratifications([*period.records, *shared.records]))
+
+    @property
+    def assurance(self) -> view.Assurance:
+        """Whether the list of changes is complete."""
+        return view.assurance(self.period, self.scope.begin, self.scope.end)
+
+    def exceptions(self) -> list[ExceptionList]:
+        """The exceptions by kind."""
+        return find_exceptions(self.scope, self.changes, self.period.records, self.shared.records, self.ratifications)
+
+    def csv(self) -> str:
+        """The changes for a spreadsheet."""
+        return population_csv(self.changes, self.ratifications, self.assurance.headline)
+
+    def overview(self, zone: ZoneInfo) -> Document:
+        """The exceptions, the changes, and the changed rules."""
+        return overview_document(self.period, self.shared, self.scope.begin, self.scope.end, self.scope.tier, zone)
+
+
+def audit_report(
+    app: Session, root: str, scope: view.Scope, archive: Archive | None = None, also: Sequence[str] = ()
+) -> AuditReport:
+    """Read and check the records. Without stacks in the scope: those of the session, and ``also``. Raises CliError."""
+    return AuditReport.of(scope, *read_period(app, root, archive, scope.begin, scope.end, only=scope.stacks, also=also))
 
 
 def material(app: Session, root: str, archive: Archive | None = None) -> Material:
@@ -120,25 +164,44 @@ def check_period(
     unreadable: Sequence[Finding] = (),
     archive: Archive | None = None,
 ) -> view.Period:
-    """The records of the named stacks, checked, and whether they are complete for [begin, finish)."""
-    selected = {stack: chains.get(stack, []) for stack in names}
-    ended = finish if finish <= app.now() else None
-    checked = [check(app, stack, chain, complete=archive is not None, ended=ended) for stack, chain in selected.items()]
-    return view.period(selected, checked, begin, finish, unreadable)
+    """The records of the named stacks, checked, and up to when they are complete for [begin, finish).
+
+    What is newer than the operator's last comparison is not verified, and no fault either. The shorter period then has
+    to pass the whole check by itself.
+    """
+    selected, now = {stack: chains.get(stack, []) for stack in names}, app.now()
+    observed = {stack: observe(app, stack) for stack in selected}
+
+    def checked_until(end: datetime) -> view.Period:
+        ended = end if end <= now else None
+        checked = [
+            view.check_chain(stack, chain, observed[stack], complete=archive is not None, ended=ended)
+            for stack, chain in selected.items()
+        ]
+        return view.period(selected, checked, begin, end, unreadable)
+
+    whole = checked_until(finish)
+    limit = min(finish, now, *view.compared_up_to(whole))
+    has_faults = any(finding.flaw is not Flaw.NOT_COMPARED for finding in whole.findings)
+    is_verified = begin < limit and not has_faults and not (whole.findings and checked_until(limit).findings)
+    return replace(whole, verified_up_to=limit if is_verified else None)
 
 
-def population_csv(changes: Iterable[RecordedChange]) -> str:
+def population_csv(
+    changes: Iterable[RecordedChange], ratifications: Ratifications | None = None, completeness: str = ""
+) -> str:
     """The changes of a period for a spreadsheet."""
-    headers, rows = view.population_table(list(changes))
+    headers, rows = view.population_sheet(list(changes), ratifications or Ratifications(), completeness)
     return write_table(headers, (["" if cell == "-" else cell for cell in row] for row in rows))
 
 
 def overview_document(
-    recorded: view.Period, shared: SharedRecords, begin: datetime, finish: datetime, tier: str, zone: ZoneInfo
+    recorded: view.Period, shared: SharedRecords, begin: datetime, finish: datetime, tier: str | None, zone: ZoneInfo
 ) -> Document:
-    """The summary of a period for auditors."""
-    rows = recorded_changes(recorded.records, begin, finish, tier)
-    complete = Completeness(view.statement(rows, recorded, begin, finish, tier, zone), recorded.findings)
+    """The summary of a period for auditors. Without a tier, it is about all."""
+    said, comparisons = view.assurance(recorded, begin, finish, zone), list(view.comparison_rows(recorded))
+    is_partial = recorded.verified_up_to != finish
+    complete = Completeness(said.explanation, recorded.findings, said.headline, comparisons, is_partial)
     return audit_overview(recorded.records, begin, finish, complete, zone, tier, shared)
 
 

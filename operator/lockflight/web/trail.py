@@ -1,18 +1,99 @@
-"""The audit trail for the pages, read and checked as the command line does it."""
+"""The audit trail for the pages: what an address asks for, read and checked as the command line does it."""
 
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from dataclasses import dataclass
+from datetime import UTC, date, datetime, time, timedelta
+from typing import Final
+from zoneinfo import ZoneInfo
+
+from aiohttp import web
 
 from lockflight.api.auditrecord import AuditRecord
-from lockflight.insight.views.audit import Period
-from lockflight.operations.reports import check_period
+from lockflight.api.common import Tier
+from lockflight.insight.views.audit import Period, Scope
+from lockflight.operations.errors import InputError
+from lockflight.operations.reports import check_period, quarter_period
 from lockflight.operations.trail import records
 from lockflight.policy.audit.chain import Finding
+from lockflight.policy.calendar.times import read_day
 from lockflight.ports.errors import RefusedError
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
 Chains = dict[str, list[AuditRecord]]
+ALL_TIERS: Final = "all"
+
+
+@dataclass(frozen=True, slots=True)
+class Query:
+    """The scope that the address of the auditor's page or of one of its downloads asks for."""
+
+    scope: Scope
+    quarter: str | None
+    """None: it names days."""
+
+    @property
+    def first_day(self) -> date:
+        """The first day of the period."""
+        return self.scope.begin.date()
+
+    @property
+    def last_day(self) -> date:
+        """The last day of the period."""
+        return self.scope.end.date() - timedelta(days=1)
+
+    @property
+    def parameters(self) -> dict[str, str | Sequence[str]]:
+        """The query of an address for this scope. It leaves nothing to a default, because those differ."""
+        period = {"quarter": self.quarter} if self.quarter else {"from": str(self.first_day), "to": str(self.last_day)}
+        return {**period, "tier": self.scope.tier or ALL_TIERS, "stack": self.scope.stacks}
+
+
+def read_query(visit: Visit, defaults: Mapping[str, str]) -> Query:
+    """Reads ``from`` and ``to``, both included, or ``quarter``; ``tier``; and ``stack``. Raises HTTPBadRequest.
+
+    Without a default, it is about the last complete quarter, and all tiers.
+    """
+    query = visit.request.query
+
+    def given(name: str) -> str:
+        return query.get(name) or defaults.get(name, "")
+
+    tier = query.get("tier", defaults.get("tier")) or ALL_TIERS
+    if tier not in (*Tier, ALL_TIERS):
+        raise web.HTTPBadRequest(text=f"{tier} is not a tier: choose one of {', '.join(Tier)}, or {ALL_TIERS}.")
+    if not query.get("quarter") and (query.get("from") or query.get("to")):
+        quarter, first, last = None, read_date(given("from")), read_date(given("to"))
+        if last < first:
+            raise web.HTTPBadRequest(text=f"{last} is before {first}: swap the dates.")
+        begin, end = midnight(first), midnight(last + timedelta(days=1))
+    else:
+        try:
+            begin, end = quarter_period(given("quarter") or None, visit.now, ZoneInfo("UTC"))
+        except InputError as error:
+            raise web.HTTPBadRequest(text=f"{error.message}.") from error
+        quarter = f"{begin.year}-Q{(begin.month + 2) // 3}"
+    return Query(Scope(begin, end, None if tier == ALL_TIERS else tier, named_stacks(visit)), quarter)
+
+
+def named_stacks(visit: Visit) -> tuple[str, ...]:
+    """The stacks in the address."""
+    return tuple(name for name in dict.fromkeys(visit.request.query.getall("stack", [])) if name)
+
+
+def read_date(text: str) -> date:
+    """A day in an address. Raises HTTPBadRequest."""
+    try:
+        return read_day(text)
+    except ValueError as error:
+        raise web.HTTPBadRequest(
+            text=f"{text or 'An empty from or to'} is not a date: write one such as 2026-12-01."
+        ) from error
+
+
+def midnight(day: date) -> datetime:
+    """When a day begins in UTC."""
+    return datetime.combine(day, time(0), UTC)
 
 
 class _ReadChains(Chains):

@@ -167,7 +167,7 @@ async def test_a_login_that_ends_in_the_middle_of_many_approvals_says_which_were
 
 async def test_an_auditor_sees_who_approved_each_change_under_which_rules(opened: Open) -> None:
     browser = await opened("vera")
-    assert "version 2.3.1 chg-1031 operator alice (cab)" in await text(browser, AUDIT[0])
+    assert "chg-1031 Approved by alice (cab) Started by Lockflight" in await text(browser, AUDIT[0])
     found = await text(browser, AUDIT[1])
     assert "Who approved chg-1031" in found
     assert "alice" in found

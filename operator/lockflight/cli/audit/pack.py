@@ -4,20 +4,23 @@ import tarfile
 import zlib
 from collections.abc import Iterable, Mapping
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 import click
 
+from lockflight.api.common import Tier
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.audit.records import archive_options
+from lockflight.cli.audit.records import TIERS, archive_options, chosen_tier, parse_period
 from lockflight.cli.commands import CliError, Command
 from lockflight.cli.options import root_option
 from lockflight.insight import audit
 from lockflight.insight.audit import MANIFEST, SIGNATURE, Chain, InvalidPack
-from lockflight.insight.views.audit import left
+from lockflight.insight.views.audit import Scope, left
 from lockflight.memory import MIB
 from lockflight.memory import files as bounded
-from lockflight.operations.packs import evidence_pack, tar_archive
+from lockflight.operations.packs import evidence_pack, pack_of_period, tar_archive
+from lockflight.operations.reports import quarter_period
 from lockflight.policy.audit.chain import Head, InvalidCheckpoint, parse_checkpoint
 from lockflight.ports.audit import Archive
 
@@ -159,6 +162,10 @@ def _untar(source: Path) -> dict[str, bytes]:
 
 
 @click.command(cls=Command)
+@click.option("--quarter", metavar="QUARTER", help="Only the changes of a quarter, such as 2027-Q1.")
+@click.option("--from", "start", metavar="DATE", help="First day, instead of --quarter.")
+@click.option("--until", "end", metavar="DATE", help="Last day, instead of --quarter.")
+@click.option("--tier", type=TIERS, help="With a period: environments of that tier. [default: Production]")
 @click.option(
     "--to",
     "target",
@@ -176,14 +183,31 @@ def _untar(source: Path) -> dict[str, bytes]:
 @root_option
 @command_options
 @pass_app
-def export(app: App, *, target: Path, key: Path | None, root: str, archive: Archive | None) -> None:
+def export(
+    app: App,
+    *,
+    target: Path,
+    key: Path | None,
+    root: str,
+    archive: Archive | None,
+    quarter: str | None = None,
+    start: str | None = None,
+    end: str | None = None,
+    tier: str | None = None,
+) -> None:
     """Write a self-contained evidence pack: the chains, the objects as they are, and a report.
 
     Contains all stacks with records, or only the one given with -n. The operator's own chain, with calendars and
     baselines, is always included. With --archive, archived records are included as well. To verify the pack without a
     cluster, use `lockflight audit verify-pack`.
+
+    With a period, in UTC, it has the overview and the list of its changes, and only that part of each chain.
     """
-    files, selected = evidence_pack(app, root, archive)
+    scope = _scope(app, quarter, start, end, tier)
+    if scope is None:
+        files, selected = evidence_pack(app, root, archive, is_signed=key is not None)
+    else:
+        files, selected = pack_of_period(app, root, scope, archive, is_signed=key is not None)
     if key is not None:
         files[SIGNATURE] = sign(files, key)
     write(target, files)
@@ -192,8 +216,23 @@ def export(app: App, *, target: Path, key: Path | None, root: str, archive: Arch
     else:
         count = sum(len(chain) for chain in selected.values())
         output.line(f"{target}: {count} records of {', '.join(selected)}{', signed' if key else ''}")
-        for finding in left(selected):
+        for finding in left(selected, scope.begin if scope else None):
             output.note(f"{finding.record}: {finding.message}")
+
+
+def _scope(app: App, quarter: str | None, start: str | None, end: str | None, tier: str | None) -> Scope | None:
+    """None: whole chains."""
+    if not (quarter or start or end or tier):
+        return None
+    if quarter and not (start or end):
+        begin, finish = quarter_period(quarter, app.now(), ZoneInfo("UTC"))
+    elif start and end and not quarter:
+        begin, finish = parse_period(start, end, "--until")
+    else:
+        msg = "give either --quarter, or --from and --until"
+        raise click.UsageError(msg)
+    stacks = (app.chosen_namespace,) if app.chosen_namespace else ()
+    return Scope(begin, finish, chosen_tier(tier or Tier.PRODUCTION.value), stacks)
 
 
 @click.command("verify-pack", cls=Command)
@@ -217,11 +256,13 @@ def verify_pack(app: App, *, pack: Path, key: Path | None) -> None:
     except InvalidPack as error:
         raise CliError(str(error)) from error
     signed = signed_by(files, key) if key is not None else None
-    rows = [_chain_data(chain) for chain in chains]
+    rows, scope = [_chain_data(chain) for chain in chains], audit.scope_of(files)
     if app.as_data:
         flaws = [{"flaw": f.flaw.value, "where": f.record, "message": f.message} for f in findings]
-        output.show_data(app, {"chains": rows, "signed": signed, "findings": flaws})
+        output.show_data(app, {"chains": rows, "signed": signed, "findings": flaws, "scope": scope})
     else:
+        if scope is not None:
+            output.line(f"Changes from {scope.get('from')} to {scope.get('to')}, tier {scope.get('tier') or 'all'}")
         output.show_table(
             output.table(("Stack", "Records", "From", "To", "Head"), [[str(v) for v in row.values()] for row in rows])
         )
@@ -234,7 +275,8 @@ def verify_pack(app: App, *, pack: Path, key: Path | None) -> None:
         msg = f"the evidence pack has {len(findings)} problem(s)"
         raise CliError(msg)
     if signed is None and not app.as_data:
-        output.note("the pack is consistent, but who created it was not verified: give the public key with --key")
+        advice = "give the public key with --key" if SIGNATURE in files else "it has no signature"
+        output.note(f"the pack is consistent, but who created it was not verified: {advice}")
 
 
 def _chain_data(chain: Chain) -> dict[str, object]:

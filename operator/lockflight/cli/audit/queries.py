@@ -1,7 +1,7 @@
 """``audit``: queries for auditors, legal holds, and restoring the trail from its archive."""
 
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 from typing import Final
 from zoneinfo import ZoneInfo
@@ -13,17 +13,18 @@ from lockflight.api.common import Tier
 from lockflight.cli import old_fields, output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.pack import export, heads_of, key_option, verify_pack
-from lockflight.cli.audit.records import archive_options, archived, check, records
+from lockflight.cli.audit.records import TIERS, archive_options, archived, check, chosen_tier, parse_period, records
 from lockflight.cli.commands import CliError, Group, NotFoundError
 from lockflight.cli.options import environment_option, parse_time, root_option
 from lockflight.cli.stack_objects import zone_of_stack
 from lockflight.cli.writers.files import Delivery, deliver, document_options
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
 from lockflight.insight.documents.environment import period_text
-from lockflight.insight.population import HEADERS, people_in, recorded_changes, unused_tickets, without_ticket
+from lockflight.insight.population import HEADERS, people_in, unused_tickets, without_ticket
+from lockflight.insight.ratifications import Ratifications
 from lockflight.insight.views import audit as view
 from lockflight.insight.views.audit import left
-from lockflight.operations.reports import OVERVIEW_SIGNATURES, overview_document, quarter_period, read_period
+from lockflight.operations.reports import OVERVIEW_SIGNATURES, audit_report, quarter_period
 from lockflight.policy.audit.archive import HOLD_ALL, LEGAL_HOLD_PREFIX, RESTORE_PREFIX, restore_order
 from lockflight.policy.audit.chain import Finding, head_of, verify_records
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
@@ -111,7 +112,7 @@ def verify(
 @audit.command()
 @click.option("--from", "start", required=True, metavar="DATE", help="First day, or a time in RFC 3339.")
 @click.option("--to", "end", required=True, metavar="DATE", help="Last day, or the end time.")
-@click.option("--tier", type=click.Choice([t.value for t in Tier]), help="Only environments of that tier.")
+@click.option("--tier", type=TIERS, help="Only environments of that tier. [default: all]")
 @archive_options
 @root_option
 @command_options
@@ -122,16 +123,16 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
     One row for each deployment, rollback, removal, activity, manual modification, and revert of drift. Also explains
     why the list is complete. If that cannot be shown, the exit code is 1.
     """
-    begin, finish = _period(start, end)
-    recorded, _ = read_period(app, root, archive, begin, finish)
-    rows = recorded_changes(recorded.records, begin, finish, tier)
+    (begin, finish), tier = parse_period(start, end), chosen_tier(tier)
+    report = audit_report(app, root, view.Scope(begin, finish, tier), archive)
+    recorded, rows = report.period, report.changes
     statement = view.statement(rows, recorded, begin, finish, tier)
     table = output.table(*view.population_table(rows), whole_words=True)
     unused = unused_tickets(recorded.records, begin, finish, tier)
     exceptions = list(view.ticket_exceptions(rows, unused))
     problems = [": ".join(filter(None, (f.flaw.value, f.record, f.message))) for f in recorded.findings]
     if app.output == "csv":
-        output.show_csv(table)
+        click.echo(report.csv().encode(), nl=False)
         for text in (*exceptions, statement, *problems):
             output.note(text)
     elif app.as_data:
@@ -141,7 +142,9 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
                 "from": f"{begin:%Y-%m-%dT%H:%M:%SZ}",
                 "to": f"{finish:%Y-%m-%dT%H:%M:%SZ}",
                 "tier": tier,
-                "changes": [change_row.row() for change_row in rows],
+                "changes": [
+                    each.row() | {"ratifiers": list(report.ratifications.by(each.change_uid))} for each in rows
+                ],
                 "deployments": old_fields.deployments(rows),
                 "withoutTicket": [change.row() for change in without_ticket(rows)],
                 "ticketsWithoutDeployment": [
@@ -149,6 +152,7 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
                     for record, ticket in unused
                 ],
                 "complete": not recorded.findings,
+                "verifiedUpTo": recorded.verified_up_to and f"{recorded.verified_up_to:%Y-%m-%dT%H:%M:%SZ}",
                 "statement": statement,
                 "stacks": [view.chain(result) for result in recorded.checked],
                 "findings": [_finding(f) for f in recorded.findings],
@@ -171,7 +175,7 @@ def population(app: App, start: str, end: str, tier: str | None, root: str, arch
 @click.option("--to", "end", metavar="DATE", help="Last day, instead of QUARTER.")
 @click.option(
     "--tier",
-    type=click.Choice([t.value for t in Tier]),
+    type=TIERS,
     default=Tier.PRODUCTION.value,
     show_default=True,
     help="Environments of that tier.",
@@ -197,7 +201,8 @@ def overview(
     """Summarize a quarter for auditors, beginning with the exceptions.
 
     QUARTER looks like 2027-Q1; the default is the last complete one. Exceptions are unauthorized modifications,
-    emergency changes, freeze exceptions, temporary access, failed deployments, and changes reviewed by an approver.
+    emergency changes, approvals after a rejection, freeze exceptions, temporary access, failed deployments, rollbacks,
+    tickets that do not match, and changes reviewed by an approver.
     """
     try:
         zone = load_time_zone(zone_name, "--time-zone")
@@ -206,9 +211,8 @@ def overview(
     if (quarter and (start or end)) or bool(start) != bool(end):
         msg = "give either a quarter, or --from and --to"
         raise click.UsageError(msg)
-    begin, finish = _period(start, end) if start and end else quarter_period(quarter, app.now(), zone)
-    recorded, shared = read_period(app, root, archive, begin, finish)
-    report = overview_document(recorded, shared, begin, finish, tier, zone)
+    begin, finish = parse_period(start, end) if start and end else quarter_period(quarter, app.now(), zone)
+    report = audit_report(app, root, view.Scope(begin, finish, chosen_tier(tier)), archive).overview(zone)
     period = quarter or period_text(begin, finish, zone)
     deliver(app, report, delivery, zone, period=period, signatures=OVERVIEW_SIGNATURES)
 
@@ -216,14 +220,6 @@ def overview(
 def _note_left_out(unreadable: Sequence[Finding]) -> None:
     for finding in unreadable:
         output.note(f"skipped: {finding.record}: {finding.message}")
-
-
-def _period(start: str, end: str) -> tuple[datetime, datetime]:
-    begin, finish = parse_time(start), parse_time(end, last=True)
-    if begin >= finish:
-        msg = f"--from {start} is not before --to {end}"
-        raise click.UsageError(msg)
-    return begin, finish
 
 
 @audit.command()
@@ -251,11 +247,15 @@ def show(app: App, change: str, root: str, archive: Archive | None) -> None:
     for name, person in zip(HEADERS, people_in(matching), strict=True):
         if person != "-" or not by_hand:
             output.line(f"{name + ':':<13}{person}")
+    ratifications = Ratifications(r for stack in {root, *selected} for r in chains.get(stack, []))
+    changes = dict.fromkeys(r.spec.subject.uid for r in matching if r.spec.subject.kind == "ChangeRequest")
+    if ratifiers := [name for uid in changes for name in ratifications.by(uid)]:
+        output.line(f"Ratified by: {', '.join(ratifiers)}")
     zone = zone_of_stack(app, root) or ZoneInfo("UTC")
-    output.show_table(output.table(view.RECORD_HEADERS, [view.record_row(record, zone) for record in matching]))
+    output.show_table(output.table(view.RECORD_HEADERS, [view.record_row(r, zone, ratifications) for r in matching]))
     for applied in (r for r in matching if r.spec.action is AuditAction.APPLIED):
         output.heading(f"Basis of {applied.spec.subject.name} ({applied.metadata.name})")
-        for text in view.basis(applied):
+        for text in view.basis(applied, ratifications):
             output.line(text, 2)
     _noted({app.namespace: chains.get(app.namespace, [])})
 

@@ -1,14 +1,17 @@
-"""The options for an archive. ``operations.trail`` reads it, and the records in the cluster."""
+"""The options for an archive and for a period. ``operations.trail`` reads the records."""
 
 from collections.abc import Callable
+from datetime import datetime
 from functools import wraps
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import click
 
 from lockflight.adapters.archive import open_archive
+from lockflight.api.common import Tier
 from lockflight.cli.commands import CliError
+from lockflight.cli.options import parse_time
 from lockflight.memory import files
 from lockflight.operations.trail import T as T
 from lockflight.operations.trail import archived as archived
@@ -19,6 +22,23 @@ from lockflight.operations.trail import stacks as stacks
 from lockflight.ports.audit import Archive
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+ALL_TIERS: Final = "all"
+TIERS: Final = click.Choice([*(tier.value for tier in Tier), ALL_TIERS])
+
+
+def chosen_tier(choice: str | None) -> str | None:
+    """The tier that one of ``TIERS`` names; None for all."""
+    return None if choice == ALL_TIERS else choice
+
+
+def parse_period(start: str, end: str, end_option: str = "--to") -> tuple[datetime, datetime]:
+    """The beginning and the end of a period, from days or times. The last day is included."""
+    begin, finish = parse_time(start), parse_time(end, last=True)
+    if begin >= finish:
+        msg = f"--from {start} is not before {end_option} {end}"
+        raise click.UsageError(msg)
+    return begin, finish
 
 
 def archive_options(command: F) -> F:

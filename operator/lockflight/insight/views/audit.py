@@ -1,8 +1,8 @@
 """Queries of the audit trail: deployments in a period, their approvers, and the rules in force."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime, tzinfo
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any, Final
 
 from lockflight.api.address import cluster_of
@@ -18,6 +18,7 @@ from lockflight.insight.population import (
     describe_approval,
     without_ticket,
 )
+from lockflight.insight.ratifications import Ratifications, describe_decision
 from lockflight.policy.approvals.failures import describe_replacement
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.record_comparison import (
@@ -34,8 +35,38 @@ from lockflight.policy.record_comparison import (
 POPULATION_HEADERS: Final = (
     "At", "Kind", "Environment", "Application", "What", "Change", "By", "Approved by", "Outcome", "Record",
 )  # fmt: skip
+SHEET_HEADERS: Final = ("Type", "What became of it", "During freeze", "Ratified by", "Completeness")
+"""The last columns of a spreadsheet."""
+COMPARISON_HEADERS: Final = ("Stack", "Records", "Last record", "Hash", "Compared with Helm's storage", "Not compared")
 RECORD_HEADERS: Final = ("At", "Action", "Subject", "By", "What", "Record")
 RULE_HEADERS: Final = ("Kind", "Name", "Version", "Since", "Edited by", "Approved by", "State", "Record")
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """What an auditor asks about: the changes in [begin, end)."""
+
+    begin: datetime
+    end: datetime
+    tier: str | None = None
+    """None: all."""
+    stacks: tuple[str, ...] = ()
+    """Empty: all."""
+
+    def data(self) -> dict[str, Any]:
+        """The scope for programs."""
+        begin, end = (f"{instant.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}" for instant in (self.begin, self.end))
+        return {"from": begin, "to": end, "tier": self.tier, "stacks": list(self.stacks)}
+
+
+@dataclass(frozen=True, slots=True)
+class Assurance:
+    """Whether a list of changes is complete, in the words that the page, its downloads, and the commands share."""
+
+    headline: str
+    explanation: str
+    problems: tuple[Finding, ...] = ()
+    """The faults that were found. What could not be compared is no fault."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +98,8 @@ class Period:
     records: tuple[AuditRecord, ...]
     checked: tuple[Checked, ...]
     findings: tuple[Finding, ...]
+    verified_up_to: datetime | None = None
+    """Up to when the list of changes is complete; None if that is not shown for any part of the period."""
 
 
 def check_chain(
@@ -178,7 +211,9 @@ def period(
         *left(chains, begin),
     ]
     records = tuple(record for chain in chains.values() for record in chain)
-    return Period(records, tuple(checked), tuple(dict.fromkeys(findings)))
+    found = Period(records, tuple(checked), tuple(dict.fromkeys(findings)))
+    limit = min([end, *compared_up_to(found)])
+    return replace(found, verified_up_to=limit) if begin < limit and not findings else found
 
 
 def compared_up_to(checked_period: Period) -> Iterator[datetime]:
@@ -221,7 +256,28 @@ def population_row(row: RecordedChange) -> tuple[str, ...]:
 
 
 def population_table(changes: Sequence[RecordedChange]) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
-    """Headers and rows. The last columns, Ticket and Cluster, are only there if a change system or cluster is used."""
+    """Headers and rows. The last columns are only there if there are tickets, clusters, or rollbacks."""
+    headers, rows = _with_ticket_and_cluster(changes)
+    if any(change.fate and change.fate.is_taken_back for change in changes):
+        headers += ("What became of it",)
+        rows = [(*row, each.fate.describe() if each.fate else "-") for row, each in zip(rows, changes, strict=True)]
+    return headers, rows
+
+
+def population_sheet(
+    changes: Sequence[RecordedChange], ratifications: Ratifications, completeness: str
+) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
+    """Headers and rows for a spreadsheet, which has no other place than a column to say whether it is complete."""
+    headers, rows = _with_ticket_and_cluster(changes)
+    more = (
+        (each.type, each.fate and each.fate.explain(), list(each.freezes), list(ratifications.by(each.change_uid)))
+        for each in changes
+    )
+    rows = [(*row, *map(_cell, (*cells, completeness))) for row, cells in zip(rows, more, strict=True)]
+    return (*headers, *SHEET_HEADERS), rows
+
+
+def _with_ticket_and_cluster(changes: Sequence[RecordedChange]) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
     headers: tuple[str, ...] = POPULATION_HEADERS
     rows = [population_row(change) for change in changes]
     if any(change.ticket or change.needs_ticket for change in changes):
@@ -231,6 +287,18 @@ def population_table(changes: Sequence[RecordedChange]) -> tuple[tuple[str, ...]
         headers += ("Cluster",)
         rows = [(*row, each.cluster or "-") for row, each in zip(rows, changes, strict=True)]
     return headers, rows
+
+
+def describe_outcome(outcome: str) -> str:
+    """The outcome of a change or of its review, to stand by itself on a page."""
+    return _OUTCOMES.get(outcome, outcome[:1].upper() + outcome[1:])
+
+
+_OUTCOMES: Final = {
+    "RolledBack": "Rolled back",
+    "Unhealthy": "Failed its watch period",
+    "Unwatched": "Its watch period had no result",
+}
 
 
 def ticket_exceptions(
@@ -246,6 +314,27 @@ def ticket_exceptions(
         yield f"Approved ticket without a deployment: {ticket.number} of change {name} ({record.metadata.name})"
 
 
+def assurance(checked_period: Period, begin: datetime, end: datetime, zone: tzinfo = UTC) -> Assurance:
+    """Whether the list of changes is complete, and why."""
+    findings, up_to = checked_period.findings, checked_period.verified_up_to
+    if problems := tuple(finding for finding in findings if finding.flaw is not Flaw.NOT_COMPARED):
+        headline = f"Not verified: {len(problems)} problem{'s' if len(problems) > 1 else ''}"
+        return Assurance(headline, "The list is NOT shown to be complete.", problems)
+    if up_to is None:
+        cause = findings[0].message if findings else "nothing in this period has been compared with Helm's storage yet"
+        return Assurance("Not verified", f"No fault was found, but the list is NOT shown to be complete: {cause}.")
+    proof = "the records have no gap and no edit, and every Helm revision has its record."
+    if up_to >= end:
+        return Assurance("Verified for the whole period", f"Complete: {proof}")
+    local, last = up_to.astimezone(zone), (end - timedelta(seconds=1)).astimezone(zone)
+    year = f" {local.year}" if begin.astimezone(zone).year != last.year else ""
+    return Assurance(
+        f"Verified up to {local:%a} {local.day} {local:%b}{year}, {local:%H:%M %Z}",
+        f"Complete{' until then' if findings else ''}: {proof} What comes later is listed, but not verified yet: "
+        "Lockflight compares it with Helm's storage an hour after a deployment, and every day.",
+    )
+
+
 def statement(
     rows: Sequence[RecordedChange],
     checked_period: Period,
@@ -254,7 +343,7 @@ def statement(
     tier: str | None,
     zone: tzinfo = UTC,
 ) -> str:
-    """Why the list is complete, or that this is not shown."""
+    """For a terminal: the ``assurance``, with everything that was compared."""
     subject = f"{count_by_kind(rows)} {period_text(begin, end, zone)}" + (f" in tier {tier}" if tier else "")
     chains = "; ".join(
         f"{c.stack}: {len(c.records)} records up to {c.records[-1].metadata.name} with hash {c.records[-1].spec.hash}"
@@ -262,26 +351,39 @@ def statement(
         if c.records
     )
     compared = "; ".join(_compared(c) for c in checked_period.checked if c.records)
-    if checked_period.findings:
-        return (
-            f"{subject}. NOT shown to be complete, because of what is named below. Compared: {compared or 'nothing'}. "
-            f"Chains: {chains or 'none'}."
-        )
+    said = assurance(checked_period, begin, end, zone)
     return (
-        f"{subject}. Complete: every Helm action has its record before it begins, the chains have no gap and no "
-        f"edit, and every revision in Helm's storage has its record. Compared: {compared or 'nothing'}. "
-        f"Chains: {chains or 'none'}."
+        f"{said.headline}. {subject}. {said.explanation} Compared: {compared or 'nothing'}. Chains: {chains or 'none'}."
     )
+
+
+def comparison_rows(checked_period: Period) -> Iterator[tuple[str, ...]]:
+    """What was compared in each stack, as rows below ``COMPARISON_HEADERS``."""
+    for checked in checked_period.checked:
+        count, last = len(checked.namespaces), checked.records[-1] if checked.records else None
+        by = f", by Lockflight on {checked.sealed.at:%Y-%m-%d %H:%M} UTC" if checked.sealed else ""
+        yield (
+            checked.stack,
+            str(len(checked.records)),
+            last.metadata.name if last else "-",
+            last.spec.hash if last else "-",
+            f"{count} namespace{'' if count == 1 else 's'}{by}",
+            _left_out(checked) or "-",
+        )
 
 
 def _compared(checked: Checked) -> str:
     """The namespaces that were compared, and those that could not be."""
     by = f" by the operator on {checked.sealed.at:%Y-%m-%d %H:%M} UTC" if checked.sealed else ""
+    without = f", without {left_out}" if (left_out := _left_out(checked)) else ""
+    return f"{', '.join(sorted(checked.namespaces)) or 'no namespace'} of {checked.stack}{by}{without}"
+
+
+def _left_out(checked: Checked) -> str:
     gone = sorted(namespaces_in_use(checked.records) - checked.namespaces)
     is_pending = any(finding.flaw is Flaw.NOT_COMPARED for finding in checked.findings)
     why = "was not compared" if is_pending else "no longer belongs to the stack"
-    without = f", without {', '.join(gone)}, which {why}" if gone else ""
-    return f"{', '.join(sorted(checked.namespaces)) or 'no namespace'} of {checked.stack}{by}{without}"
+    return f"{', '.join(gone)}, which {why}" if gone else ""
 
 
 def chain(checked: Checked) -> dict[str, Any]:
@@ -298,17 +400,22 @@ def chain(checked: Checked) -> dict[str, Any]:
     }
 
 
-def record_row(record: AuditRecord, zone: tzinfo) -> tuple[str, ...]:
+def record_row(record: AuditRecord, zone: tzinfo, ratifications: Ratifications | None = None) -> tuple[str, ...]:
     """One record, as a row below ``RECORD_HEADERS``, with its time in ``zone``."""
     spec, subject = record.spec, record.spec.subject
     return (
         f"{spec.instant.astimezone(zone):%Y-%m-%d %H:%M:%S %Z}",
-        spec.action.value,
+        (ratifications and ratifications.word_for(spec)) or spec.action.value,
         f"{subject.kind} {subject.name}",
         _who(record),
         _what(record),
         record.metadata.name,
     )
+
+
+def editor_of(record: AuditRecord) -> str | None:
+    """Who made a version of a rule; None if the record does not say."""
+    return _who(record) if record.spec.by or record.spec.facts.get("editors") else None
 
 
 def _who(record: AuditRecord) -> str:
@@ -359,14 +466,16 @@ def _what(record: AuditRecord) -> str:
             return ": ".join(filter(None, (f"as {facts['role']}" if "role" in facts else "", facts.get("comment"))))
 
 
-def basis(applied: AuditRecord) -> Iterator[str]:
+def basis(applied: AuditRecord, ratifications: Ratifications | None = None) -> Iterator[str]:
     """What a deployment rested on: plan, approvals, evidence, gates, and rules."""
     facts = applied.spec.facts
     yield f"plan {facts.get('planDigest')}, release {facts.get('releaseDigest')}"
-    for entry in (facts.get("change") or {}).get("approvals") or ():
+    change, ratifications = facts.get("change") or {}, ratifications or Ratifications([applied])
+    for index, entry in enumerate(change.get("approvals") or ()):
+        word = ratifications.word(str(change.get("uid")), entry, index, str(entry.get("decision")))
         groups = f" [{', '.join(entry['groups'])}]" if entry.get("groups") else ""
         relayed = f", relayed from the ticket for {entry.get('onBehalfOf')}" if entry.get("ticket") else ""
-        yield f"{entry.get('decision')} by {entry.get('by')} as {entry.get('role')}{groups}{relayed}"
+        yield f"{describe_decision(word, str(entry.get('by')))} as {entry.get('role')}{groups}{relayed}"
     if counted := approvals_of_start(applied.spec):
         yield f"approvals that counted: {', '.join(map(describe_approval, counted))}"
     for each in (facts.get("authorization") or {}).get("conditions") or ():

@@ -1,7 +1,11 @@
 """For auditors: all changes of a period, with the proof that the list is complete, and who approved each one."""
 
-from datetime import UTC, date, datetime, time, timedelta
-from typing import Final
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from aiohttp import web
@@ -10,71 +14,118 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
-from lockflight.insight.documents.model import document
-from lockflight.insight.documents.overview import rules_section, shared_records
-from lockflight.insight.population import HEADERS, people_in, recorded_changes, unused_tickets
+from lockflight.insight.documents.model import Table
+from lockflight.insight.documents.overview import shared_records
+from lockflight.insight.documents.rules import changed_rules
+from lockflight.insight.population import HEADERS, count_by_kind, people_in, recorded_changes
+from lockflight.insight.ratifications import REFUSED, Ratifications
+from lockflight.insight.recorded_fates import name_in
 from lockflight.insight.views import audit as view
-from lockflight.operations.errors import InputError
-from lockflight.operations.reports import quarter_period
-from lockflight.policy.audit.chain import Flaw
-from lockflight.policy.calendar.times import read_day
+from lockflight.insight.views.audit_events import event, grounds
+from lockflight.insight.views.exceptions import figures
+from lockflight.operations.reports import AuditReport, quarter_period
 from lockflight.web import trail
 from lockflight.web.visit import Visit
 
+PAGE_SIZE: Final = 20
 _UTC: Final = ZoneInfo("UTC")
 """Records, periods, and downloads are in UTC, so these pages are, too."""
 _QUARTERS: Final = 5
+_ALWAYS: Final = datetime.min.replace(tzinfo=UTC), datetime.max.replace(tzinfo=UTC)
+
+
+@dataclass(frozen=True, slots=True)
+class _Page:
+    """A part of a list, newest first."""
+
+    entries: Sequence[Any]
+    number: int
+    total: int
+
+    @property
+    def first(self) -> int:
+        """The position of its first entry, from 1."""
+        return (self.number - 1) * PAGE_SIZE + 1
+
+    @property
+    def last(self) -> int:
+        """The position of its last entry."""
+        return self.first + len(self.entries) - 1
+
+
+def _page(visit: Visit, oldest_first: Sequence[Any]) -> _Page:
+    """The ``page`` in the address, or the nearest one."""
+    asked, pages = visit.request.query.get("page", "")[:9], max(1, -(-len(oldest_first) // PAGE_SIZE))
+    number = min(max(int(asked), 1), pages) if asked.isdecimal() else 1
+    return _Page(oldest_first[::-1][(number - 1) * PAGE_SIZE : number * PAGE_SIZE], number, len(oldest_first))
 
 
 async def show(visit: Visit) -> web.Response:
-    """``/audit``: the changes of a ``quarter``, by default this one, or from ``from`` to ``to``, both included.
+    """``/audit``: the changes that ``trail.read_query`` selects; by default, this quarter's in production.
 
-    Filters: ``tier`` and ``stack``.
+    ``list`` shows all exceptions of one kind instead, or with ``rules`` all changed rules.
     """
     await _enter(visit)
-    query, quarters = visit.request.query, _quarters(visit.now)
-    quarter = None if query.get("from") or query.get("to") else query.get("quarter") or quarters[0]
-    try:
-        usual_begin, usual_end = quarter_period(quarter or quarters[0], visit.now, _UTC)
-    except InputError as error:
-        raise web.HTTPBadRequest(text=f"{error}.") from error
-    first = _date(query.get("from"), usual_begin.date())
-    last_day = _date(query.get("to"), usual_end.date() - timedelta(days=1))
-    tier = query.get("tier") if query.get("tier") in list(Tier) else None
-    if last_day < first:
-        raise web.HTTPBadRequest(text=f"{last_day} is before {first}: swap the dates.")
-    begin, end = _midnight(first), _midnight(last_day + timedelta(days=1))
+    quarters, root = _quarters(visit.now), visit.site.root
+    begin, end = quarter_period(quarters[0], visit.now, _UTC)
+    days = {"from": str(begin.date()), "to": str(end.date() - timedelta(days=1))}
+    query = trail.read_query(visit, {"quarter": quarters[0], "tier": Tier.PRODUCTION.value, **days})
     all_chains = await trail.chains(visit)
     # A stack without any record is checked, too: something may run there that was never recorded.
-    stacks = [stack for stack in sorted({*all_chains, *await visit.stacks()}) if stack != visit.site.root]
-    selected = [stack for stack in stacks if stack in query.getall("stack", [])] or stacks
-    period = await trail.read_period(visit, all_chains, selected, begin, end)
-    rows = recorded_changes(period.records, begin, end, tier)
-    headers, cells = view.population_table(rows)
-    changed_rules = rules_section(period.records, shared_records(all_chains, visit.site.root, begin), begin, end)
+    stacks = sorted({*all_chains, *await visit.stacks()} - {root})
+    scope = replace(query.scope, stacks=tuple(stack for stack in stacks if stack in query.scope.stacks))
+    query = replace(query, scope=scope)
+    period = await trail.read_period(visit, all_chains, scope.stacks or stacks, scope.begin, scope.end)
+
+    def evaluate() -> dict[str, Any]:
+        return _contents(visit, AuditReport.of(scope, period, shared_records(all_chains, root, scope.begin)))
+
     return visit.page(
         "audit.html",
         title="Audit",
-        first=first,
-        last=last_day,
-        tier=tier,
-        tiers=[each.value for each in Tier],
-        stacks=stacks,
-        chosen=selected if len(selected) < len(stacks) else [],
-        headers=headers,
-        rows=list(zip(rows, cells, strict=True)),
-        ticket_exceptions=list(view.ticket_exceptions(rows, unused_tickets(period.records, begin, end, tier))),
-        statement=view.statement(rows, period, begin, end, tier),
-        findings=period.findings,
-        problems=[finding for finding in period.findings if finding.flaw is not Flaw.NOT_COMPARED],
-        verified=await _verified_up_to(visit, all_chains, period, begin, end),
-        end=end,
-        quarter=quarter,
+        query=query,
         quarters=quarters,
-        period={"quarter": quarter} if quarter else {"from": str(first), "to": str(last_day)},
-        rules=document("Audit", "", changed_rules),
-        command=f"lockflight audit population --from {first} --to {last_day}" + (f" --tier {tier}" if tier else ""),
+        tiers=[tier.value for tier in reversed(Tier)],
+        stacks=stacks,
+        same=partial(_link, visit, query),
+        command=_command(query),
+        **await visit.site.workers.trail(evaluate),
     )
+
+
+def _contents(visit: Visit, report: AuditReport) -> dict[str, Any]:
+    """What the page shows of a report. With thousands of changes, this takes a while."""
+    scope, exceptions, asked = report.scope, report.exceptions(), visit.request.query.get("list")
+    records = [*report.period.records, *report.shared.records]
+    changed = changed_rules((r for r in records if scope.begin <= r.spec.instant < scope.end), records)
+    rules = changed.rows if isinstance(changed, Table) else ()
+    lists: dict[str | None, Sequence[Any]] = {"rules": rules, **{kind.key: kind.entries for kind in exceptions}}
+    return {
+        "report": report,
+        "counted": count_by_kind(report.changes),
+        "figures": figures(report.changes),
+        "exceptions": exceptions,
+        "rules": rules,
+        "shown": asked if asked in lists else None,
+        "page": _page(visit, lists.get(asked, report.changes)),
+        "comparison_headers": view.COMPARISON_HEADERS,
+        "comparisons": list(view.comparison_rows(report.period)),
+        "outcome": view.describe_outcome,
+    }
+
+
+def _link(visit: Visit, query: trail.Query, *file: str, **changed: str) -> str:
+    """The address of the page or of a download, with the same scope except for what is ``changed``."""
+    dropped = ("from", "to") if "quarter" in changed else ()
+    kept = {name: value for name, value in query.parameters.items() if name not in dropped}
+    return visit.link("audit", *file, **(kept | changed))
+
+
+def _command(query: trail.Query) -> str:
+    scope = query.scope
+    rest = f"audit population --from {query.first_day} --to {query.last_day}"
+    rest += f" --tier {scope.tier}" if scope.tier else ""
+    return "\n".join(f"lockflight -n {shlex.quote(stack)} {rest}" for stack in scope.stacks) or f"lockflight {rest}"
 
 
 async def _enter(visit: Visit) -> None:
@@ -92,43 +143,41 @@ def _quarters(now: datetime) -> list[str]:
     return [f"{index // 4}-Q{index % 4 + 1}" for index in range(current, current - _QUARTERS, -1)]
 
 
-async def _verified_up_to(
-    visit: Visit, all_chains: trail.Chains, period: view.Period, begin: datetime, end: datetime
-) -> datetime | None:
-    """Up to when the list is complete; None if that is not shown for any part of it. Raises PortError.
-
-    What is newer than the operator's last comparison is not verified, and no fault either. The shorter period then has
-    to pass the whole check by itself.
-    """
-    limit = min(end, visit.now, *view.compared_up_to(period))
-    if limit <= begin or any(finding.flaw is not Flaw.NOT_COMPARED for finding in period.findings):
-        return None
-    if period.findings:
-        stacks = [checked.stack for checked in period.checked]
-        period = await trail.read_period(visit, all_chains, stacks, begin, limit)
-    return None if period.findings else limit
-
-
 async def change(visit: Visit) -> web.Response:
     """``/audit/changes/{stack}/{name}``: who approved a change, on which evidence, and how it ended."""
     await _enter(visit)
-    stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
+    stack, name, root = visit.request.match_info["stack"], visit.request.match_info["name"], visit.site.root
     all_chains = await trail.chains(visit)
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
-    chains = all_chains.values() if stack == visit.site.root else [all_chains.get(stack, [])]
-    records = records_of_change((r for chain in chains for r in chain), stack, name)
-    if not records:
-        raise web.HTTPNotFound(text=f"The audit trail in the cluster says nothing about change {name} in {stack}.")
+    related = [r for each in (all_chains if stack == root else (stack, root)) for r in all_chains.get(each, [])]
+
+    def evaluate() -> dict[str, Any]:
+        records, ratifications = records_of_change(related, stack, name), Ratifications(related)
+        if not records:
+            raise web.HTTPNotFound(text=f"The audit trail in the cluster says nothing about change {name} in {stack}.")
+        done = [each for each in recorded_changes(related, *_ALWAYS) if each.change_key == (stack, name)]
+        uids = dict.fromkeys(r.spec.subject.uid for r in records if r.spec.subject.kind == "ChangeRequest")
+        starts = [each for each in done if each.record.spec.action is AuditAction.APPLIED]
+        people = {header: name_in(records[0], who) for header, who in zip(HEADERS, people_in(records), strict=True)}
+        if starts:
+            people["Released by"] = ", ".join(dict.fromkeys(who for each in starts for who in each.started_by))
+        return {
+            "people": people,
+            "ratifiers": [who for uid in uids for who in ratifications.by(uid)],
+            "refusers": [who for uid in uids for who in ratifications.by(uid, REFUSED)],
+            "done": done,
+            "events": [event(record, ratifications) for record in records],
+            "starts": [(each, grounds(each), list(view.basis(each.record, ratifications))) for each in starts],
+        }
+
     return visit.page(
         "audit_change.html",
         title=f"Who approved {name}",
         stack=stack,
         name=name,
-        people=list(zip(HEADERS, people_in(records), strict=True)),
-        headers=view.RECORD_HEADERS,
-        rows=[view.record_row(record, visit.zone) for record in records],
-        bases=[(r, list(view.basis(r))) for r in records if r.spec.action is AuditAction.APPLIED],
+        outcome=view.describe_outcome,
         command=f"lockflight -n {stack} audit show {name}",
+        **await visit.site.workers.trail(evaluate),
     )
 
 
@@ -136,14 +185,10 @@ async def rules(visit: Visit) -> web.Response:
     """``/audit/rules/{stack}/{name}``: the rules of an environment at the end of the day ``on``, in UTC."""
     await _enter(visit)
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
-    day = _date(visit.request.query.get("on"), visit.now.astimezone(UTC).date())
+    day = trail.read_date(visit.request.query.get("on") or str(visit.now.astimezone(UTC).date()))
     all_chains = await trail.chains(visit)
-    namespaces = dict.fromkeys((stack, visit.site.root))
-    missing = view.left({namespace: all_chains.get(namespace, []) for namespace in namespaces})
-    records, end = (
-        [r for namespace in namespaces for r in all_chains.get(namespace, [])],
-        _midnight(day + timedelta(days=1)),
-    )
+    chains = {namespace: all_chains.get(namespace, []) for namespace in (stack, visit.site.root)}
+    records, end = [r for chain in chains.values() for r in chain], trail.midnight(day + timedelta(days=1))
     rule_records = view.rules_for(rules_on(records, end), visit.site.root, stack, name)
     versions = [rule_version(record, records, end) for record in rule_records]
     return visit.page(
@@ -152,20 +197,7 @@ async def rules(visit: Visit) -> web.Response:
         stack=stack,
         name=name,
         day=day,
-        missing=[finding.message for finding in missing],
-        headers=view.RULE_HEADERS,
-        rows=[view.rule_row(version, visit.zone) for version in versions],
-        edits=[one for one in versions if one.changes],
+        missing=[finding.message for finding in view.left(chains)],
+        versions=[(version, view.editor_of(version.record)) for version in versions],
         command=f"lockflight -n {stack} audit rules --env {name} --on {day}",
     )
-
-
-def _date(text: str | None, usual: date) -> date:
-    try:
-        return read_day(text) if text else usual
-    except ValueError as problem:
-        raise web.HTTPBadRequest(text=f"{text} is not a date: write one such as 2026-12-01.") from problem
-
-
-def _midnight(day: date) -> datetime:
-    return datetime.combine(day, time(0), UTC)

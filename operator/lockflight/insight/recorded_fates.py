@@ -1,0 +1,145 @@
+"""What became of each deployment, according to the audit records alone. The words are those of ``Fate``."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from datetime import datetime
+from typing import Any, Final
+
+from lockflight.api import reasons
+from lockflight.api.address import cluster_of
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.common import ChangeType
+from lockflight.api.promotion import Action, Phase
+from lockflight.policy.environments.fates import Fate, State
+
+LOCKFLIGHT: Final = "Lockflight"
+"""In place of a person: the operator acted according to its rules."""
+
+
+def name_in(record: AuditRecord, user: str | None) -> str:
+    """What people call a user that a record names. No user, or the operator's service account, is Lockflight."""
+    operator = f"system:serviceaccount:{record.metadata.namespace}:lockflight"
+    return user if user and user != operator else LOCKFLIGHT
+
+
+def is_back_out(start: AuditRecordSpec) -> bool:
+    """Whether it is a rollback under the change that it reverts, on the approvals of that deployment."""
+    return any(verdict.get("reason") == reasons.BACK_OUT for verdict in start.facts.get("verdicts") or ())
+
+
+class RecordedFates:
+    """Follows the records of starts, which must be in the order in which they were sealed."""
+
+    def __init__(self, records: Iterable[AuditRecord]) -> None:
+        self._ends: dict[str, AuditRecordSpec] = {}
+        self._verified: dict[tuple[str, str], AuditRecordSpec] = {}
+        self._back_outs: dict[str, AuditRecordSpec] = {}
+        self._fates: dict[str, Fate] = {}
+        by_place: dict[tuple[object, ...], list[AuditRecord]] = {}
+        for record in (each for each in records if each.spec.subject.kind == "Promotion"):
+            spec = record.spec
+            if spec.action is AuditAction.APPLIED:
+                place = spec.stack, spec.facts.get("environment"), spec.facts.get("application"), _cluster(spec)
+                by_place.setdefault(place, []).append(record)
+            elif spec.action is AuditAction.FINISHED:
+                self._ends[spec.subject.uid] = spec
+            elif spec.action is AuditAction.VERIFIED:
+                self._verified.setdefault((spec.subject.uid, _cluster(spec)), spec)
+            elif spec.action is AuditAction.ROLLED_BACK:
+                self._back_outs[spec.subject.uid] = spec
+        for starts in by_place.values():
+            self._follow(starts)
+
+    def of(self, start: AuditRecord) -> Fate | None:
+        """What became of what it brought. None for a removal, and if a failure or a running promotion leaves doubt."""
+        return self._fates.get(start.metadata.name)
+
+    def _follow(self, starts: Iterable[AuditRecord]) -> None:
+        """The starts in one place."""
+        earlier: list[AuditRecord] = []
+        may_run: list[AuditRecord] = []
+        for start in starts:
+            action = start.spec.facts.get("action")
+            if back_out := self._backed_out(start.spec):
+                self._fates[start.metadata.name] = back_out
+                continue
+            if done_at := self._done_at(start.spec):
+                for each in may_run:
+                    self._fates[each.metadata.name] = _ended(each.spec, start, done_at)
+                for each in self._passed_over(earlier, start.spec) if action == Action.ROLLBACK else ():
+                    self._fates[each.metadata.name] = _ended(each.spec, start, done_at)
+                may_run = []
+            if action != Action.REMOVE:
+                earlier.append(start)
+                may_run.append(start)
+        if len(may_run) == 1 and (since := self._done_at(may_run[0].spec)):
+            self._fates[may_run[0].metadata.name] = _fate(may_run[0].spec, State.RUNS, since)
+
+    def _passed_over(self, earlier: list[AuditRecord], rollback: AuditRecordSpec) -> list[AuditRecord]:
+        """What was deployed and replaced since the version to which a rollback returns. It undoes those, too."""
+        since: list[AuditRecord] = []
+        for start in reversed(earlier):
+            if start.spec.facts.get("version") == rollback.facts.get("version"):
+                return since
+            if (fate := self.of(start)) and fate.state is State.REPLACED:
+                since.append(start)
+        return []
+
+    def _backed_out(self, start: AuditRecordSpec) -> Fate | None:
+        """Its fate, if it failed or was aborted, and returned to what ran before."""
+        end, back_out = self._ends.get(start.subject.uid), self._back_outs.get(start.subject.uid)
+        if end is None:
+            return None
+        phase, state = end.facts.get("phase"), _state_in(end.facts, start)
+        is_undone = phase == Phase.ROLLED_BACK or (phase == Phase.ABORTED and back_out is not None)
+        if not (state == "RolledBack" if state else is_undone):
+            return None
+        # An abort is no failure.
+        fate = _fate(start, State.ROLLED_BACK if phase == Phase.ABORTED else State.BACKED_OUT, end.instant)
+        return replace(fate, reason=back_out.facts.get("why") if back_out else None)
+
+    def _done_at(self, start: AuditRecordSpec) -> datetime | None:
+        """When everything was deployed or removed there; None if the records do not say that it was."""
+        end, verified = self._ends.get(start.subject.uid), self._verified.get((start.subject.uid, _cluster(start)))
+        if end is None or len(end.facts.get("clusters") or ()) > 1:
+            proof = verified or (end if end and _state_in(end.facts, start) == "Deployed" else None)
+            return proof.instant if proof else None
+        verifying = [step["at"] for step in end.facts.get("history") or () if step["phase"] == Phase.VERIFYING]
+        if verifying:
+            return datetime.fromisoformat(verifying[0])
+        if verified is not None:
+            return verified.instant
+        return end.instant if end.facts.get("phase") == Phase.SUCCEEDED else None
+
+
+def _cluster(spec: AuditRecordSpec) -> str:
+    return cluster_of(str(spec.facts.get("namespace", "")))
+
+
+def _state_in(end: Mapping[str, Any], start: AuditRecordSpec) -> str | None:
+    state: str | None = (end.get("clusters") or {}).get(_cluster(start))
+    return state
+
+
+def _fate(start: AuditRecordSpec, state: State, at: datetime) -> Fate:
+    facts = start.facts
+    return Fate(str(facts.get("environment")), str(facts.get("release")), str(facts.get("version")), state, at)
+
+
+def _ended(start: AuditRecordSpec, following: AuditRecord, at: datetime) -> Fate:
+    """The fate of a deployment that another promotion has ended."""
+    facts = following.spec.facts
+    successor, action = str(facts.get("version")), facts.get("action")
+    is_undone = action == Action.ROLLBACK and successor != start.facts.get("version")
+    if not is_undone and action != Action.REMOVE:
+        return replace(_fate(start, State.REPLACED, at), successor=successor)
+    is_automatic = "creator" in facts and name_in(following, facts["creator"]) == LOCKFLIGHT
+    is_emergency = (facts.get("change") or {}).get("type") == ChangeType.EMERGENCY
+    return replace(
+        _fate(start, State.ROLLED_BACK if is_undone else State.REMOVED, at),
+        successor=successor if is_undone else None,
+        by=None if is_automatic else facts.get("creator"),
+        is_automatic=is_automatic,
+        is_emergency=is_emergency and not is_back_out(following.spec),
+        reason=facts.get("statedReason"),
+    )

@@ -1,0 +1,422 @@
+"""What auditors look at first: the exceptions of a period, as cells for documents and as sentences for the page."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final
+
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
+from lockflight.api.common import ChangeType
+from lockflight.insight.population import (
+    RecordedChange,
+    RecordedKind,
+    approvals_of_start,
+    decider,
+    describe_approval,
+    unused_tickets,
+    without_ticket,
+)
+from lockflight.insight.ratifications import REFUSED, Ratifications
+from lockflight.insight.recorded_fates import is_back_out
+from lockflight.insight.views.audit import Scope, describe_outcome, ticket_exceptions
+from lockflight.insight.views.wording import Fact
+
+
+@dataclass(frozen=True, slots=True)
+class ExceptionEntry:
+    """One exception."""
+
+    at: datetime
+    cells: tuple[object, ...]
+    summary: str
+    details: tuple[str, ...] = ()
+    change: tuple[str, str] | None = None
+    """Namespace and name of the change that has the whole story."""
+
+
+@dataclass(frozen=True, slots=True)
+class ExceptionList:
+    """The exceptions of one kind, oldest first."""
+
+    key: str
+    """Its name in an address."""
+    title: str
+    headers: tuple[str, ...]
+    entries: tuple[ExceptionEntry, ...]
+
+
+_STARTS: Final = (AuditAction.APPLIED, AuditAction.STARTED)
+
+
+def find_exceptions(
+    scope: Scope,
+    changes: Sequence[RecordedChange],
+    of_stacks: Sequence[AuditRecord],
+    shared: Sequence[AuditRecord],
+    ratifications: Ratifications,
+) -> list[ExceptionList]:
+    """The kinds of which there are any. ``shared`` are the records of the operator's namespace."""
+    trail = _Trail(scope, [*of_stacks, *shared], ratifications)
+    where, what = ("At", "Stack", "Environment"), ("Application", "What")
+    kinds = (
+        ("unauthorized", "unauthorized modifications", (*where, *what, "By", "Review", "Record"), _by_hand(changes)),
+        (
+            "emergencies", "emergency changes",
+            (*where, *what, "Change", "Approved by", "Outcome", "Review", "Kind", "Ratified by"),
+            trail.emergencies(changes),
+        ),
+        (
+            "rejected", "rejected, and later approved",
+            ("At", "Stack", "Change", "Carried out", "Rejected by", "Rejected", "Reason", "Approved by"),
+            trail.approved_after_rejection(changes),
+        ),
+        (
+            "freezes", "freeze exceptions", ("At", "Freeze", "Change", "Environment", "Justification", "Approved by"),
+            trail.overrides(),
+        ),
+        ("access", "temporary access", ("At", "Change", "Environment", "Level", "Who", "Until"), trail.access()),
+        (
+            "setbacks", "failed deployments and rollbacks",
+            (*where, *what, "Change", "Outcome", "Kind", "Started by", "During freeze", "Reason"), _setbacks(changes),
+        ),
+        ("tickets", "tickets that do not match", ("At", "Problem"), _tickets(scope, changes, of_stacks)),
+        (
+            "reviews", "reviewed by an approver of the same change", ("Change", "Stack", "Approved and reviewed by"),
+            trail.reviewed_by_approvers(),
+        ),
+        ("policies", "admission policies not enforced", ("At", "Object", "Problem"), trail.policies()),
+    )  # fmt: skip
+    found = (
+        ExceptionList(key, title, headers, tuple(sorted(entries, key=lambda entry: entry.at)))
+        for key, title, headers, entries in kinds
+    )
+    return [each for each in found if each.entries]
+
+
+def figures(changes: Sequence[RecordedChange]) -> list[Fact]:
+    """The few numbers with which the page begins."""
+    kinds = [change.kind for change in changes]
+    emergencies = [change for change in changes if change.type == ChangeType.EMERGENCY]
+    rollbacks = [change for change in changes if change.kind is RecordedKind.ROLLBACK]
+    in_freeze = sum(bool(change.freezes) for change in rollbacks)
+    urgent_rollbacks = sum(change.kind is RecordedKind.ROLLBACK for change in emergencies)
+    return [
+        Fact("Deployments", f"{kinds.count(RecordedKind.DEPLOYMENT):,}"),
+        Fact("Rollbacks", f"{len(rollbacks):,}", (f"{in_freeze:,} during a freeze",) if in_freeze else ()),
+        Fact(
+            "Emergencies", f"{len(emergencies):,}", (f"{urgent_rollbacks:,} to roll back",) if urgent_rollbacks else ()
+        ),
+        Fact("Changed by hand", f"{kinds.count(RecordedKind.BY_HAND):,}"),
+    ]
+
+
+def _entry(change: RecordedChange, cells: Iterable[object], *details: str | None, place: str = "") -> ExceptionEntry:
+    """An exception that is about one change. Its cells begin with when, where, and what."""
+    stack, place = change.record.spec.stack, place or change.place
+    return ExceptionEntry(
+        change.at,
+        (change.at, stack, place, change.application, change.what, *cells),
+        f"{change.title} in {stack}/{place}",
+        tuple(filter(None, details)),
+        change.change_key,
+    )
+
+
+def _sentence(beginning: str, names: Iterable[str]) -> str | None:
+    listed = ", ".join(names)
+    return f"{beginning} {listed}" if listed else None
+
+
+def _by_hand(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
+    for change in changes:
+        if change.kind is RecordedKind.BY_HAND:
+            cells = change.by, change.outcome, change.record.metadata.name
+            yield _entry(
+                change, cells, change.what, _sentence("Changed by", change.by), describe_outcome(change.outcome)
+            )
+
+
+def _setbacks(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
+    """Where it was a rollback or no healthy success, and how it ended there."""
+    for change in changes:
+        about = change.kind.value, change.started_by, change.freezes, change.reason
+        if change.went_wrong or change.kind is RecordedKind.ROLLBACK:
+            yield _entry(
+                change,
+                (change.change, change.outcome or "Rollback", *about),
+                _sentence("Started by", change.started_by),
+                _sentence("During freeze", change.freezes),
+                change.reason and f"Reason: {change.reason}",
+                describe_outcome(change.outcome) if change.went_wrong else None,
+            )
+        for cluster in change.not_started:
+            outcome, place = f"{change.promotion_phase} before it started there", f"{change.environment} ({cluster})"
+            yield _entry(change, (change.change, outcome, *about), outcome, place=place)
+
+
+def _tickets(
+    scope: Scope, changes: Sequence[RecordedChange], records: Sequence[AuditRecord]
+) -> Iterator[ExceptionEntry]:
+    for change in without_ticket(changes):
+        (problem,) = ticket_exceptions([change], ())
+        yield ExceptionEntry(change.at, (change.at, problem), problem, change=change.change_key)
+    for record, ticket in unused_tickets(records, scope.begin, scope.end, scope.tier):
+        spec, (problem,) = record.spec, ticket_exceptions((), [(record, ticket)])
+        yield ExceptionEntry(spec.instant, (spec.instant, problem), problem, change=_key(spec))
+
+
+def _key(spec: AuditRecordSpec) -> tuple[str, str]:
+    return spec.subject.namespace, spec.subject.name
+
+
+def _change_in(start: AuditRecordSpec) -> Mapping[str, Any]:
+    return start.facts.get("change") or start.facts
+
+
+def _person(decision: AuditRecordSpec) -> str:
+    return describe_approval({**decision.facts, "by": decision.by})
+
+
+class _Trail:
+    """Finds the exceptions that need more than the list of changes."""
+
+    def __init__(self, scope: Scope, records: Sequence[AuditRecord], ratifications: Ratifications) -> None:
+        self._scope, self._ratifications = scope, ratifications
+        self._root = records[0].metadata.namespace if records else None
+        self._by_action: dict[AuditAction, list[AuditRecordSpec]] = {}
+        self._starts: dict[str, list[AuditRecordSpec]] = {}
+        """By the UID of the change, and by that of the promotion."""
+        for spec in sorted((each.spec for each in records), key=lambda each: (each.at, each.stack, each.sequence)):
+            self._by_action.setdefault(spec.action, []).append(spec)
+            if spec.action in _STARTS:
+                for uid in {spec.subject.uid, str(_change_in(spec).get("uid"))}:
+                    self._starts.setdefault(uid, []).append(spec)
+        self._tiers = {
+            _key(spec): (spec.facts.get("spec") or {}).get("tier")
+            for spec in self._all(AuditAction.RULES_CHANGED, "Environment")
+        }
+        self._ends = {spec.subject.uid: spec.facts for spec in self._all(AuditAction.FINISHED, "ChangeRequest")}
+
+    def _all(self, action: AuditAction, kind: str) -> list[AuditRecordSpec]:
+        return [spec for spec in self._by_action.get(action, ()) if spec.subject.kind == kind]
+
+    def _in_period(self, action: AuditAction) -> list[AuditRecordSpec]:
+        return [spec for spec in self._by_action.get(action, ()) if self._scope.begin <= spec.instant < self._scope.end]
+
+    def _is_in_tier(self, stack: str, environments: Iterable[object]) -> bool:
+        """Whether one of the environments has the tier that was asked for. In doubt, it is listed."""
+        tiers = [self._tiers.get((stack, str(name))) for name in environments] or [None]
+        return self._scope.tier is None or any(tier in (None, self._scope.tier) for tier in tiers)
+
+    def _environments_of(self, change_uid: str) -> Sequence[str]:
+        starts = self._starts.get(change_uid)
+        facts = _change_in(starts[0]) if starts else self._ends.get(change_uid, {})
+        return facts.get("environments") or ()
+
+    def emergencies(self, changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
+        """Everything that was done under an emergency change, also rollbacks."""
+        reviews = {
+            spec.subject.uid: f"{spec.facts.get('outcome')}, reviewed by {spec.by}"
+            for spec in self._all(AuditAction.REVIEWED, "ChangeRequest")
+        }
+        for change in (each for each in changes if each.type == ChangeType.EMERGENCY):
+            review = reviews.get(change.change_uid or "", "not reviewed yet")
+            ratifiers = self._ratifications.by(change.change_uid)
+            refusal = _sentence("Ratification refused by", self._ratifications.by(change.change_uid, REFUSED))
+            ratification = "; ".join(filter(None, (", ".join(ratifiers), refusal)))
+            yield _entry(
+                change,
+                (change.change, change.approvers, change.outcome, review, change.kind.value, ratification),
+                _sentence("Approved by", change.approvers),
+                _sentence("Ratified by", ratifiers),
+                refusal,
+                describe_outcome(review),
+            )
+
+    def approved_after_rejection(self, changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
+        """What was carried out, or approved so far, after somebody had rejected the same plan or release."""
+        rejections, listed = _Rejections(self._by_action, self._root), set()
+        for change in changes:
+            start, key = change.record.spec, (change.change_uid, change.record.spec.stack, change.environment)
+            if start.action not in _STARTS or not change.approvers or is_back_out(start) or key in listed:
+                continue
+            listed.add(key)
+            if earlier := [
+                each for each in rejections.before_start(start) if not self._is_own_ratification(each, start)
+            ]:
+                done = f"{change.title} in {start.stack}/{change.environment}"
+                yield _after_rejection(start, change.change_key, done, earlier, change.approvers)
+        for approvals in self._approvals_of_unused_changes():
+            last = approvals[-1]
+            earlier = [each for each in rejections.before(last, last.facts) if each.subject.uid != last.subject.uid]
+            if earlier and self._is_in_tier(last.stack, self._environments_of(earlier[-1].subject.uid)):
+                yield _after_rejection(last, _key(last), None, earlier, tuple(dict.fromkeys(map(_person, approvals))))
+
+    def _is_own_ratification(self, rejection: AuditRecordSpec, start: AuditRecordSpec) -> bool:
+        is_same_change = rejection.subject.uid == _change_in(start).get("uid")
+        return is_same_change and self._ratifications.word_for(rejection) is not None
+
+    def _approvals_of_unused_changes(self) -> Iterable[list[AuditRecordSpec]]:
+        by_change: dict[str, list[AuditRecordSpec]] = {}
+        for spec in self._in_period(AuditAction.APPROVED):
+            uid = spec.subject.uid
+            is_used = uid in self._starts or self._ends.get(uid, {}).get("usedBy")
+            if spec.subject.kind == "ChangeRequest" and not is_used:
+                by_change.setdefault(uid, []).append(spec)
+        return by_change.values()
+
+    def overrides(self) -> Iterator[ExceptionEntry]:
+        """The promotions that passed a freeze with an approval."""
+        for spec in self._in_period(AuditAction.OVERRIDDEN):
+            facts, freeze = spec.facts, "/".join(_key(spec))
+            environment, approvers = facts.get("environment"), self._overridden_by(spec)
+            if self._is_in_tier(spec.stack, [environment]):
+                starts = self._starts.get(spec.key)
+                namespace, _, name = str(starts[0].facts.get("changeName", "") if starts else "").rpartition("/")
+                yield ExceptionEntry(
+                    spec.instant,
+                    (spec.instant, freeze, facts.get("change"), environment, facts.get("justification"), approvers),
+                    f"Change {facts.get('change')} passed freeze {freeze} in {spec.stack}/{environment}",
+                    tuple(filter(None, (_sentence("Approved by", approvers), facts.get("justification")))),
+                    (namespace or spec.stack, name) if name else None,
+                )
+
+    def _overridden_by(self, override: AuditRecordSpec) -> list[str]:
+        """Who let it pass, by the record of its start: older records of overrides list all approvals."""
+        listed, starts = override.facts.get("approvals") or (), self._starts.get(override.key, ())
+        sealed = [
+            approval
+            for start in starts
+            for passed in (start.facts.get("authorization") or {}).get("freezes") or ()
+            for approval in approvals_of_start(start)
+            if passed["freeze"] == "/".join(_key(override)) and approval["index"] in passed["overriddenBy"]
+        ]
+        if starts and not sealed:
+            named = {(each.get("role"), each.get("by")) for each in listed}
+            counted = (approval for start in starts for approval in approvals_of_start(start))
+            listed = [each for each in counted if (each.get("role"), each.get("by")) in named]
+        return list(dict.fromkeys(map(describe_approval, sealed or listed)))
+
+    def access(self) -> Iterator[ExceptionEntry]:
+        """Who got rights in an environment for a time."""
+        for spec in self._in_period(AuditAction.ACCESS_GRANTED):
+            environment, level, who, until = map(spec.facts.get, ("environment", "level", "subjects", "until"))
+            if self._is_in_tier(spec.stack, [environment]):
+                yield ExceptionEntry(
+                    spec.instant,
+                    (spec.instant, spec.subject.name, environment, level, who, until),
+                    f"{level} access to {spec.stack}/{environment}",
+                    tuple(filter(None, [_sentence("Granted to", map(str, who or ()))])),
+                    _key(spec),
+                )
+
+    def reviewed_by_approvers(self) -> Iterable[ExceptionEntry]:
+        """Changes whose reviewer's approval had counted for a start. A ratification is no such approval."""
+        approvers = {
+            (spec.subject.uid, decider({**spec.facts, "by": spec.by}))
+            for spec in self._all(AuditAction.APPROVED, "ChangeRequest")
+            if self._has_counted(spec)
+        }
+        found = {}
+        for spec in self._in_period(AuditAction.REVIEWED):
+            is_approver = (spec.subject.uid, decider({**spec.facts, "by": spec.by})) in approvers
+            if is_approver and self._is_in_tier(spec.stack, self._environments_of(spec.subject.uid)):
+                cells = spec.subject.name, spec.stack, spec.by
+                summary = f"{spec.by} approved and reviewed change {spec.subject.name} in {spec.stack}"
+                found[cells] = ExceptionEntry(spec.instant, cells, summary, change=_key(spec))
+        return found.values()
+
+    def _has_counted(self, approval: AuditRecordSpec) -> bool:
+        if starts := self._starts.get(approval.subject.uid):
+            counted = {
+                (each.get("by"), each.get("onBehalfOf")) for start in starts for each in approvals_of_start(start)
+            }
+            return (approval.by, approval.facts.get("onBehalfOf")) in counted
+        # The starts are in the archive, or those of a bulk change in chains that were not read.
+        uses = self._ends.get(approval.subject.uid, {}).get("usedBy") or ()
+        indexes = {index for use in uses for index in use.get("approvals") or ()}
+        return not indexes or approval.facts.get("index") in indexes
+
+    def policies(self) -> Iterator[ExceptionEntry]:
+        """When the self-test failed. That concerns all tiers."""
+        for spec in self._in_period(AuditAction.POLICY_TAMPERED):
+            name, problem = spec.subject.name, str(spec.facts.get("problem"))
+            yield ExceptionEntry(spec.instant, (spec.instant, name, problem), f"{name} was not enforced", (problem,))
+
+
+class _Rejections:
+    """The records of rejected changes, by plan and by release. Those of bulk changes are in the chain ``root``."""
+
+    def __init__(self, by_action: Mapping[AuditAction, Sequence[AuditRecordSpec]], root: str | None) -> None:
+        self._by_plan: dict[object, list[AuditRecordSpec]] = {}
+        self._by_release: dict[tuple[object, ...], list[AuditRecordSpec]] = {}
+        by_name: dict[str, list[AuditRecordSpec]] = {}
+        people = [each for each in by_action.get(AuditAction.REFUSED, ()) if each.subject.kind == "ChangeRequest"]
+        relayed = {each.subject.uid for each in people}
+        tickets = [
+            each
+            for each in by_action.get(AuditAction.TICKET_UPDATED, ())
+            if each.facts.get("event") == "Rejected" and each.subject.uid not in relayed
+        ]
+        for spec in (*people, *tickets):
+            self._by_plan.setdefault(spec.facts.get("planDigest"), []).append(spec)
+            by_name.setdefault(spec.subject.name, []).append(spec)
+        self._by_plan.pop(None, None)
+        self._starts: dict[object, list[AuditRecordSpec]] = {}
+        for start in (each for action in _STARTS for each in by_action.get(action, ())):
+            self._starts.setdefault(_change_in(start).get("planDigest"), []).append(start)
+        for spec in by_action.get(AuditAction.RELEASE_REJECTED, ()):
+            # A name can be used again, so it is the one that was sealed at about the same time.
+            named = [
+                each for each in by_name.get(spec.facts.get("changeName", ""), ()) if each.stack in (spec.stack, root)
+            ]
+            self._by_release[_release_in(spec)] = sorted(named, key=lambda each: abs(each.instant - spec.instant))[:1]
+
+    def before(self, later: AuditRecordSpec, change: Mapping[str, Any]) -> list[AuditRecordSpec]:
+        """The earlier rejections of the plan of a change, unless another change has carried it out since."""
+        plan, uid = change.get("planDigest"), change.get("uid") or later.subject.uid
+        used = [each for each in self._starts.get(plan, ()) if _change_in(each).get("uid") != uid]
+        return [
+            rejection
+            for rejection in self._by_plan.get(plan, ())
+            if _precedes(rejection, later)
+            and not any(_precedes(rejection, start) and _precedes(start, later) for start in used)
+        ]
+
+    def before_start(self, start: AuditRecordSpec) -> list[AuditRecordSpec]:
+        """The earlier rejections of its plan, or else of its release in that environment."""
+        of_release = self._by_release.get(_release_in(start), ()) if start.facts.get("action") == "Deploy" else ()
+        return self.before(start, _change_in(start)) or [each for each in of_release if _precedes(each, start)]
+
+
+def _release_in(spec: AuditRecordSpec) -> tuple[object, ...]:
+    return spec.stack, *map(spec.facts.get, ("environment", "application", "releaseDigest"))
+
+
+def _precedes(one: AuditRecordSpec, other: AuditRecordSpec) -> bool:
+    return one.sequence < other.sequence if one.stack == other.stack else one.at <= other.at
+
+
+def _after_rejection(
+    later: AuditRecordSpec,
+    change: tuple[str, str] | None,
+    done: str | None,
+    rejections: Sequence[AuditRecordSpec],
+    approvers: Sequence[str],
+) -> ExceptionEntry:
+    """``done`` is what was carried out, if anything was."""
+    name = change[1] if change else None
+    who = [_person(each) if "role" in each.facts else f"ticket {each.facts.get('number')}" for each in rejections]
+    reasons = [each.facts.get("comment") for each in rejections]
+    rejected = [
+        ": ".join(filter(None, (f"Rejected by {person} as {each.subject.name}", reason)))
+        for each, person, reason in zip(rejections, who, reasons, strict=True)
+    ]
+    why = "; ".join(filter(None, reasons))
+    return ExceptionEntry(
+        later.instant,
+        (later.instant, later.stack, name, done or "no", who, rejections[-1].instant, why, approvers),
+        done or f"Change {name} in {later.stack}, which was not carried out",
+        (*rejected, f"Then approved by {', '.join(approvers)}"),
+        change,
+    )

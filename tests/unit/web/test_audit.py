@@ -1,0 +1,177 @@
+"""The auditor's page, its three downloads, and the commands have one scope and one wording."""
+
+import csv
+import html
+import io
+import json
+import re
+from collections.abc import AsyncIterator
+from datetime import datetime
+
+import pytest
+
+from lockflight.cli.audit.pack import read
+from lockflight.insight import audit
+from lockflight.insight.population import recorded_changes
+from lockflight.web.pages import audit as audit_page
+from lockflight.web.pages import downloads
+from lockflight.writers import markdown
+from tests.fakes.kube_api import KubeApi
+from tests.unit.cli.fakes import FakeApi, data, run
+from tests.unit.web.bank import ROOT
+from tests.unit.web.conftest import BASE, Browser, Open
+from tests.unit.web.quarter import payments, quarter
+from tests.unit.web.test_pages import text
+
+RECORD = r"\b[a-z]+-\d{10}\b"
+
+
+@pytest.fixture
+async def api() -> AsyncIterator[KubeApi]:
+    found = quarter()
+    async with found.serving():
+        yield found
+
+
+@pytest.fixture
+async def ines(opened: Open, monkeypatch: pytest.MonkeyPatch) -> Browser:
+    """The auditor's browser. Setting a PDF is slow, so she gets its document as Markdown."""
+    monkeypatch.setattr(downloads, "_pdf", lambda _, document, *rest: markdown.write(document).encode())
+    return await opened("ines")
+
+
+async def downloaded(browser: Browser, page: str, name: str) -> bytes:
+    (address,) = re.findall(rf'href="([^"]+)">Download {name}<', page)
+    answer = await browser.get(html.unescape(address))
+    assert answer.status == 200, await answer.text()
+    return await answer.read()
+
+
+def rows_of(sheet: bytes) -> list[dict[str, str]]:
+    return list(csv.DictReader(io.StringIO(sheet.decode("utf-8-sig"))))
+
+
+def listed_in(overview: str) -> list[str]:
+    return re.findall(RECORD, overview.partition("## All changes")[2].partition("\n## ")[0])
+
+
+@pytest.mark.parametrize(
+    ("query", "count", "verdict"),
+    [
+        ("", 5, "Verified up to Tue 1 Dec, 12:30 UTC"),
+        ("?tier=all", 7, "Verified up to Tue 1 Dec, 12:30 UTC"),
+        ("?tier=Integration", 2, "Verified up to Tue 1 Dec, 12:30 UTC"),
+        ("?stack=payments", 3, "Verified up to Tue 1 Dec, 12:30 UTC"),
+        ("?quarter=2026-Q3", 1, "Verified for the whole period"),
+        ("?quarter=2026-Q2", 0, "Verified for the whole period"),
+        ("?from=2026-11-01&to=2026-11-01&tier=&stack=", 2, "Verified for the whole period"),
+    ],
+)
+async def test_the_page_and_its_downloads_list_the_same_changes(ines, tmp_path, query, count, verdict) -> None:
+    page = await (await ines.get(f"{BASE}/audit{query}")).text()
+    shown = re.findall(rf'class="record">({RECORD})', page)[::-1]
+    sheet, overview = await downloaded(ines, page, "CSV"), (await downloaded(ines, page, "PDF")).decode()
+    (tmp_path / "pack").write_bytes(await downloaded(ines, page, "the pack"))
+    files = read(tmp_path / "pack")
+    report, scope = files[audit.REPORT].decode(), audit.scope_of(files)
+    assert len(shown) == count
+    assert [row["Record"] for row in rows_of(sheet)] == listed_in(overview) == listed_in(report) == shown
+    assert all(verdict in each for each in (page, overview, report, *(r["Completeness"] for r in rows_of(sheet))))
+
+    assert (audit.check(files), files[audit.CHANGES]) == ((), sheet)
+    packed = [record for chain in audit.chains_of(files) for record in chain.records]
+    period = map(datetime.fromisoformat, (scope["from"], scope["to"]))
+    assert [each.record.metadata.name for each in recorded_changes(packed, *period, scope["tier"])] == shown
+
+
+async def test_earlier_addresses_of_downloads_give_what_they_gave(ines: Browser, tmp_path) -> None:
+    async def get(name: str) -> bytes:
+        return await (await ines.get(f"{BASE}/audit/{name}")).read()
+
+    assert len(rows_of(await get("changes.csv?quarter=2026-Q4"))) == 7, "all tiers"
+    assert len(listed_in((await get("overview.pdf?quarter=2026-Q4")).decode())) == 5, "production"
+    (tmp_path / "pack").write_bytes(await get("pack.tar.gz?stack=payments"))
+    chains = audit.chains_of(read(tmp_path / "pack"))
+    assert [(chain.stack, len(chain.records)) for chain in chains] == [(ROOT, 2), ("payments", len(payments()))]
+
+
+async def test_the_sheet_says_the_type_what_became_of_it_the_freeze_and_who_ratified(ines: Browser) -> None:
+    answer = await ines.get(f"{BASE}/audit/changes.csv?quarter=2026-Q4&stack=payments&tier=Production")
+    again, third, back = rows_of(await answer.read())
+    assert list(back)[9:] == ["Record", "Type", "What became of it", "During freeze", "Ratified by", "Completeness"]
+    assert again["What became of it"].startswith("Replaced by 1.2.0 on 2026-10-02 at ")
+    assert re.fullmatch(r"Rolled back by jo on .* UTC in an emergency: Refunds fail", third["What became of it"])
+    assert [back[name] for name in ("Type", "Approved by", "Ratified by", "During freeze", "What became of it")] == [
+        "Emergency", "erin (ecab)", "alice (cab), bob (cab)", "payments/year-end", "Runs",
+    ]  # fmt: skip
+
+
+def test_the_summary_of_the_overview_agrees_with_its_lists() -> None:
+    overview = data(run(FakeApi(*payments()), "audit", "overview", "2026-Q4", "-o", "json"))
+    blocks = {section["title"]: section["blocks"][0] for section in overview["sections"]}
+    summary = blocks["Summary"]["facts"]
+    lists = {title.removeprefix("Exceptions: "): each["table"] for title, each in blocks.items() if ": " in title}
+    del lists["Appendix: digests in full"]
+    assert {title: summary[title.capitalize()] for title in lists} == {
+        "emergency changes": "1",
+        "rejected, and later approved": "1",
+        "freeze exceptions": "1",
+        "failed deployments and rollbacks": "1",
+        "reviewed by an approver of the same change": "1",
+    }
+    assert (summary["Exceptions"], summary["Also under Emergency changes"]) == ("5", "1 rollback")
+    assert lists["reviewed by an approver of the same change"][0]["Change"] == "again", "alice only ratified inc-77"
+    assert lists["failed deployments and rollbacks"][0]["During freeze"] == "payments/year-end"
+    rejected = lists["rejected, and later approved"][0]
+    assert [rejected[name] for name in ("Change", "Rejected by", "Reason", "Approved by")] == [
+        "again", "alice (cab)", "No <b>load</b> test", "bob (cab)",
+    ]  # fmt: skip
+
+
+def test_commands_tell_ratifiers_from_approvers() -> None:
+    shown = run(FakeApi(*payments()), "audit", "show", "inc-77").stdout
+    assert "Approved by: erin (ecab)\n" in shown
+    assert "Ratified by: alice (cab), bob (cab)\n" in shown
+    assert not re.search(r"Approved.*(alice|bob)", shown)
+    period = ("--from", "2026-10-01", "--to", "2026-12-31")
+    changes = data(run(FakeApi(*payments()), "audit", "population", *period, "-o", "json"))["changes"]
+    assert changes[-1]["ratifiers"] == ["alice (cab)", "bob (cab)"]
+
+
+async def test_the_page_calls_the_operator_lockflight_and_keeps_text_as_text(ines: Browser) -> None:
+    page = await (await ines.get(f"{BASE}/audit?tier=all")).text()
+    assert "Started by Lockflight" in page
+    assert "serviceaccount" not in page
+    assert "Rejected by alice (cab) as rejected: No &lt;b&gt;load&lt;/b&gt; test" in page
+
+
+@pytest.mark.parametrize(("page", "words"), [("2", "3 to 4 of 5"), ("99", "5 to 5 of 5"), ("-²", "1 to 2 of 5")])
+async def test_a_long_list_has_pages(ines: Browser, monkeypatch, page: str, words: str) -> None:
+    monkeypatch.setattr(audit_page, "PAGE_SIZE", 2)
+    assert words in await text(ines, f"/audit?list=unknown&page={page}")
+
+
+async def test_a_missing_comparison_is_said_alike_everywhere(api: KubeApi, ines: Browser) -> None:
+    api.delete("AuditRecord", ROOT, "ledger-0000000005")
+    page = await (await ines.get(f"{BASE}/audit")).text()
+    said = "No fault was found, but the list is NOT shown to be complete"
+    assert said in page
+    assert said in (await downloaded(ines, page, "PDF")).decode()
+    assert {row["Completeness"] for row in rows_of(await downloaded(ines, page, "CSV"))} == {"Not verified"}
+
+
+def test_the_pack_of_a_quarter_has_one_link_on_each_side_and_all_records_of_its_changes(tmp_path) -> None:
+    server, pack = FakeApi(*payments()), tmp_path / "pack"
+    assert run(server, "audit", "export", "--quarter", "2026-Q3", "--to", str(pack)).exit_code == 0
+    times = [json.loads(line)["spec"]["at"] for line in (pack / "records/payments.jsonl").read_text().splitlines()]
+    assert [at < "2026-10" for at in times[-2:]] == [True, False]
+    verified = run(FakeApi(), "audit", "verify-pack", str(pack))
+    assert (verified.exit_code, "2026-07-01T00:00:00Z" in verified.stdout) == (0, True)
+    assert "--key" not in (pack / "report.md").read_text() + verified.output
+
+
+@pytest.mark.parametrize(
+    "wrong", [("--tier", "UAT"), ("--from", "2026-10-01"), ("--quarter", "2026-Q4", "--until", "2026-10-01")]
+)
+def test_a_pack_needs_one_whole_period_or_none(tmp_path, wrong: tuple[str, ...]) -> None:
+    assert run(FakeApi(), "audit", "export", *wrong, "--to", str(tmp_path / "pack")).exit_code == 2
