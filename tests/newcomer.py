@@ -58,6 +58,11 @@ def readme_commands() -> str:
     return found[1]
 
 
+def commands_of(page: str) -> str:
+    """The commands in the ``sh`` blocks of a page, given by its path in the checkout."""
+    return "".join(_SCRIPT.findall((ROOT / page).read_text()))
+
+
 def tours() -> dict[str, str]:
     """The commands of each tour in docs/tours, in the order in which people take them."""
     return {

@@ -64,6 +64,7 @@ AUDIENCES: Final = (
     Audience(
         "Platform teams",
         {
+            "process": "Set up the company's whole release process",
             "stack, adopt": "Set up a team's environments, or adopt what runs",
             "clusters, tickets": "Connect other clusters, ServiceNow, or Jira",
             "doctor, chart, upgrade": "Check, install, and upgrade Lockflight",

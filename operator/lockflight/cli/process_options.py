@@ -1,0 +1,149 @@
+"""Turns the options of ``process init`` into a description of the company, or says what is wrong with them."""
+
+import re
+from collections.abc import Sequence
+from datetime import date, datetime, timedelta
+from typing import Any, Final
+
+import click
+
+from lockflight.cli.app import local_zone_name
+from lockflight.cli.process_template import (
+    COMPANY_ROLES,
+    TEAM_PLACEHOLDER,
+    TEAM_ROLES,
+    Company,
+    Freeze,
+    default_first_release,
+)
+from lockflight.cli.stack_values import LabelType
+from lockflight.policy.calendar.times import InvalidTime, holidays, load_time_zone, read_day
+from lockflight.policy.plans.yaml import is_text_without_quotes
+
+ROLES: Final = (*COMPANY_ROLES, *TEAM_ROLES)
+_MAX_FREEZE_DAYS: Final = 90
+_MAX_DISTANCE: Final = timedelta(days=366)
+_ORDINARY_YEAR: Final = 2025
+
+
+def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
+    """The company that the options describe. Raises click.UsageError."""
+    time_zone = given["time_zone"] if given["time_zone"] is not None else local_zone_name() or "UTC"
+    country, subdivision = _place(given["country"])
+    try:
+        load_time_zone(time_zone, "--time-zone")
+        is_business_day = holidays(country, subdivision, field="--country").is_business_day
+    except InvalidTime as error:
+        raise click.UsageError(str(error).replace("--country.country", "--country")) from error
+    if given["first_release"] is None:
+        first_release = default_first_release(now, time_zone, country, subdivision)
+    else:
+        first_release = _first_release(given["first_release"], now.date())
+    if not is_business_day(first_release):
+        msg = f"--first-release {first_release} is a {first_release:%A} on which nobody works: name a business day"
+        raise click.UsageError(msg)
+    if given["group_prefix"]:
+        _check_name("--group-prefix", given["group_prefix"])
+    return Company(
+        teams=_teams(given["teams"], root),
+        time_zone=time_zone,
+        first_release=first_release,
+        freeze=_freeze(given["freeze"]),
+        people=_people(given["groups"], given["users"]),
+        approvals=given["approvals"],
+        country=country,
+        subdivision=subdivision,
+        group_prefix=given["group_prefix"],
+        root=root,
+    )
+
+
+def _teams(texts: Sequence[str], root: str) -> dict[str, list[str]]:
+    teams: dict[str, list[str]] = {}
+    for text in texts:
+        team, has_applications, listed = text.partition("=")
+        applications = list(dict.fromkeys(listed.split(","))) if has_applications else [team]
+        for name in (team, *applications):
+            try:
+                LabelType().convert(name, None, None)
+            except click.BadParameter as error:
+                raise click.BadParameter(error.message, param_hint="'--team'") from error
+            if not is_text_without_quotes(name):
+                msg = f"--team {text}: YAML takes {name} for a number or a truth value: choose another name"
+                raise click.UsageError(msg)
+        # The Helm release of a team has its name, and lies next to that of the operator.
+        if team in (root, "lockflight", "default") or team.startswith("kube-"):
+            msg = f"--team {team}: Kubernetes or Lockflight itself uses that name: choose another one"
+            raise click.UsageError(msg)
+        if team in teams:
+            msg = f"--team {team} is given twice: name all its applications at once, as in {team}=web,api"
+            raise click.UsageError(msg)
+        teams[team] = applications
+    return teams
+
+
+def _place(text: str | None) -> tuple[str | None, str | None]:
+    """The country and its subdivision."""
+    if text is None:
+        return None, None
+    match = re.fullmatch(r"([A-Z]{2})(?:-([A-Z0-9]{1,3}))?", text.upper())
+    if match is None:
+        msg = f"--country {text!r}: write an ISO 3166 code, such as US, or DE-HE with the state"
+        raise click.UsageError(msg)
+    return match[1], match[2]
+
+
+def _first_release(text: str, today: date) -> date:
+    try:
+        day = read_day(text)
+    except ValueError as error:
+        msg = f"--first-release {text!r} is not a date: write one such as {today + timedelta(weeks=4)}"
+        raise click.UsageError(msg) from error
+    if abs(day - today) > _MAX_DISTANCE:
+        msg = f"--first-release {day} is more than a year from today: name a nearer release day"
+        raise click.UsageError(msg)
+    return day
+
+
+def _freeze(text: str) -> Freeze:
+    try:
+        first, last = (date.fromisoformat(f"{_ORDINARY_YEAR}-{day}") for day in text.split(".."))
+    except ValueError as error:
+        msg = f"--freeze {text!r}: write its first and last day as month and day, such as 12-20..01-03"
+        raise click.UsageError(msg) from error
+    if last < first:
+        last = last.replace(year=_ORDINARY_YEAR + 1)
+    days = (last - first).days + 1
+    if days > _MAX_FREEZE_DAYS:
+        msg = f"--freeze {text} lasts {days} days, but at most {_MAX_FREEZE_DAYS} are allowed: name the first day first"
+        raise click.UsageError(msg)
+    if first < date(last.year, 3, 1) <= last:
+        msg = f"--freeze {text} is longer in leap years: end it in February, and add another critical date for March"
+        raise click.UsageError(msg)
+    return Freeze(first, last)
+
+
+def _people(groups: Sequence[str], users: Sequence[str]) -> dict[str, list[dict[str, str]]]:
+    people: dict[str, list[dict[str, str]]] = {}
+    for kind, texts in (("Group", groups), ("User", users)):
+        option = f"--{kind.lower()}"
+        for text in dict.fromkeys(texts):
+            role, _, name = text.partition("=")
+            if role not in ROLES or not name:
+                msg = f"{option} {text!r}: write ROLE=NAME, with one of the roles {', '.join(ROLES)}"
+                raise click.UsageError(msg)
+            _check_name(option, name)
+            if TEAM_PLACEHOLDER in name and role not in TEAM_ROLES:
+                msg = f"{option} {text!r}: {role} is the same for all teams, so leave out {TEAM_PLACEHOLDER}"
+                raise click.UsageError(msg)
+            people.setdefault(role, []).append({"kind": kind, "name": name})
+    return people
+
+
+def _check_name(option: str, name: str) -> None:
+    if not name.isprintable() or name != name.strip():
+        msg = f"{option} {name!r} has invisible characters: write the name as your identity provider does"
+        raise click.UsageError(msg)
+    if name.startswith("system:"):
+        msg = f"{option} {name!r}: names that begin with system: belong to Kubernetes: name people of your company"
+        raise click.UsageError(msg)

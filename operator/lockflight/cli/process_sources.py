@@ -1,0 +1,264 @@
+"""Reads the rules of a process, and who has which role, from files and from the cluster."""
+
+import shlex
+import shutil
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+from typing import Any, Final
+
+import click
+import yaml
+from pydantic import ValidationError
+
+from lockflight.api.common import GROUP, STACK_LABEL
+from lockflight.api.kinds import BY_NAME
+from lockflight.assets import asset
+from lockflight.cli.app import App
+from lockflight.cli.objects import first_problem, list_all
+from lockflight.cli.rights import RBAC, Manifest, subjects_with_right
+from lockflight.cli.stack import render_stack
+from lockflight.insight.process.conflicts import Finding, Holder
+from lockflight.insight.process.rules import RULE_MODELS, Rule, RuleKey, key_of, name_of
+from lockflight.memory import files
+from lockflight.operations.errors import ForbiddenError
+from lockflight.policy.plans.values_file import decode_text
+from lockflight.policy.plans.yaml import YamlError, read_documents
+
+STANDARD_INPUT: Final = "-"
+_MAX_BYTES: Final = 16 * 1024 * 1024
+_SUFFIXES: Final = (".yaml", ".yml")
+_RULE_KINDS: Final = {model.__name__: model for model in RULE_MODELS}
+_ROLE_KINDS: Final = ("ClusterRole", "Role")
+_BINDING_KINDS: Final = ("ClusterRoleBinding", "RoleBinding")
+_BOARDS: Final = {"cab": "lockflight-cab", "emergencyCab": "lockflight-emergency-cab"}
+"""The ClusterRoles behind ``people`` and ``roles`` in the values of the chart lockflight."""
+_RELEASERS: Final = "lockflight-release-manager"
+
+
+@dataclass(slots=True)
+class Source:
+    """What one file, or the cluster, contains."""
+
+    name: str
+    rules: dict[RuleKey, Rule] = field(default_factory=dict)
+    rbac: dict[RuleKey, Manifest] = field(default_factory=dict)
+    stack: str | None = None
+    """Set if the file has values for the chart lockflight-stack."""
+    namespaces: dict[str, str] = field(default_factory=dict)
+    """The stack that each namespace belongs to."""
+    can_be_applied: bool = False
+
+    def apply_command(self, root: str) -> str:
+        """The command that applies the file."""
+        file = shlex.quote(self.name)
+        if self.stack is None:
+            return shlex.join(["kubectl", "apply", "-f", self.name])
+        return f'helm upgrade --install {self.stack} "$(lockflight chart lockflight-stack)" -n {root} -f {file}'
+
+    def differs_from(self, cluster: "Source") -> bool:
+        """Whether applying it would change a rule or, as far as they could be read, who has a role."""
+        if any(key not in cluster.rules or cluster.rules[key].spec != rule.spec for key, rule in self.rules.items()):
+            return True
+        bindings = {key: each for key, each in self.rbac.items() if key[0] in _BINDING_KINDS and cluster.rbac}
+        return any(_subjects(each) != _subjects(cluster.rbac.get(key, {})) for key, each in bindings.items())
+
+
+def _subjects(binding: Manifest) -> set[tuple[str, str]]:
+    return {(subject["kind"], subject["name"]) for subject in binding.get("subjects") or ()}
+
+
+# Files
+
+
+def read_texts(paths: Sequence[str]) -> dict[str, bytes]:
+    """The YAML files in these files and folders, by path. Raises click.UsageError."""
+    texts = {}
+    for given in paths:
+        path = Path(given)
+        try:
+            if given == STANDARD_INPUT:
+                texts[given] = files.read(sys.stdin.buffer, _MAX_BYTES)
+            else:
+                found = sorted(_yaml_files(path)) if path.is_dir() else [path]
+                texts |= {str(file): files.read(file, _MAX_BYTES) for file in found}
+        except OSError as error:
+            msg = f"{error.filename or given} cannot be read: {error.strerror}"
+            raise click.UsageError(msg) from error
+    return texts
+
+
+def _yaml_files(folder: Path) -> Iterator[Path]:
+    for file in folder.rglob("*"):
+        is_hidden = any(part.startswith(".") for part in file.relative_to(folder).parts)
+        if file.suffix in _SUFFIXES and not is_hidden and not file.is_dir():
+            yield file
+
+
+def parse_source(name: str, content: bytes, root: str, helm: str | None) -> Source:
+    """The manifests or chart values in a file. Without ``helm``, values of stacks are left out.
+
+    Raises click.UsageError if it is invalid, or if Helm is missing.
+    """
+    source = Source(name)
+    try:
+        for document in read_documents(decode_text(content)):
+            for manifest in _manifests(source, document, root, helm):
+                _add(source, manifest)
+    except YamlError as error:
+        msg = f"{name} is not valid YAML{f', line {error.line}' if error.line else ''}: {error}"
+        raise click.UsageError(msg) from error
+    except (AttributeError, KeyError, TypeError) as error:
+        msg = f"{name} has an object with a missing field, or one of the wrong type: {error}"
+        raise click.UsageError(msg) from error
+    source.can_be_applied &= name != STANDARD_INPUT
+    return source
+
+
+def _manifests(source: Source, document: Any, root: str, helm: str | None) -> Sequence[Manifest]:
+    if not isinstance(document, dict):
+        return ()
+    if "kind" in document or "apiVersion" in document:
+        source.can_be_applied = True
+        return document["items"] if document["kind"] == "List" else [document]
+    if "stack" not in document and "environments" not in document:
+        return list(_boards(document))
+    source.stack, source.can_be_applied = document["stack"], True
+    if helm is None:
+        return ()
+    try:
+        return [each for each in read_documents(render_stack(helm, root, document)) if each]
+    except click.ClickException as error:
+        is_installed = shutil.which(helm) is not None
+        problem = error.format_message() if is_installed else f"{helm} was not found: install Helm, or give --helm"
+        msg = f"{source.name}: {problem}"
+        raise click.UsageError(msg) from error
+
+
+def _boards(values: Mapping[str, Any]) -> Iterator[Manifest]:
+    """The RBAC objects with which the chart lockflight lets the two boards approve, given these values."""
+    for board, name in _BOARDS.items():
+        if subjects := (values.get("people") or {}).get(board):
+            role_ref = {"kind": "ClusterRole", "name": name}
+            yield {"kind": "ClusterRoleBinding", "metadata": {"name": name}, "roleRef": role_ref, "subjects": subjects}
+        if roles := (values.get("roles") or {}).get(board):
+            rule = {"resources": ["approvalroles"], "resourceNames": roles, "verbs": ["approve"]}
+            yield {"kind": "ClusterRole", "metadata": {"name": name}, "rules": [rule]}
+
+
+def _add(source: Source, manifest: Manifest) -> None:
+    kind, metadata = manifest["kind"], manifest.get("metadata") or {}
+    if kind in (*_ROLE_KINDS, *_BINDING_KINDS):
+        if kind in _BINDING_KINDS and not _is_valid_binding(manifest):
+            msg = f"{source.name}: {kind} {metadata['name']}: its roleRef and each subject need a kind and a name"
+            raise click.UsageError(msg)
+        source.rbac[kind, metadata.get("namespace", ""), metadata["name"]] = manifest
+    elif kind == "Namespace" and STACK_LABEL in (labels := metadata.get("labels") or {}):
+        source.namespaces[metadata["name"]] = labels[STACK_LABEL]
+    elif str(manifest.get("apiVersion")).startswith(f"{GROUP}/") and (kind in _RULE_KINDS or kind not in BY_NAME):
+        rule = _parse_rule(source.name, manifest)
+        if key_of(rule) in source.rules:
+            msg = f"{source.name} has {name_of(rule)} twice: remove one"
+            raise click.UsageError(msg)
+        source.rules[key_of(rule)] = rule
+
+
+def _is_valid_binding(binding: Manifest) -> bool:
+    references = (binding.get("roleRef"), *(binding.get("subjects") or ()))
+    return all(
+        isinstance(each, dict) and isinstance(each.get("kind"), str) and isinstance(each.get("name"), str)
+        for each in references
+    )
+
+
+def _parse_rule(file: str, manifest: Manifest) -> Rule:
+    kind = manifest["kind"]
+    if kind not in _RULE_KINDS:
+        msg = f"{file}: there is no kind {kind}: rules are {', '.join(_RULE_KINDS)}"
+        raise click.UsageError(msg)
+    try:
+        rule: Rule = _RULE_KINDS[kind].model_validate({**manifest, "status": {}})
+    except ValidationError as error:
+        msg = f"{file}: {kind} {(manifest.get('metadata') or {}).get('name', '')}: {first_problem(error)}"
+        raise click.UsageError(msg) from error
+    return rule
+
+
+def contradictions(sources: Sequence[Source]) -> Iterator[Finding]:
+    """Rules and namespaces that two files define differently."""
+    rules: dict[RuleKey, Source] = {}
+    namespaces: dict[str, Source] = {}
+    for source in sources:
+        for key, rule in source.rules.items():
+            first = rules.setdefault(key, source)
+            if first.rules[key].spec != rule.spec:
+                yield Finding(name_of(rule), f"{first.name} and {source.name} define it differently: keep only one")
+        for name, stack in source.namespaces.items():
+            owner = namespaces.setdefault(name, source).namespaces[name]
+            if owner != stack:
+                advice = "rename one, or set spec.target.namespace of its environment"
+                yield Finding(f"Namespace {name}", f"both the stacks {owner} and {stack} use it: {advice}")
+
+
+# The cluster
+
+
+def read_cluster(app: App) -> Source:
+    """The rules of all namespaces, and RBAC if the caller may read it. Raises CliError."""
+    cluster = Source("the cluster")
+    for model in RULE_MODELS:
+        rules: Sequence[Rule] = list_all(app, model, None)  # type: ignore[assignment]
+        cluster.rules |= {key_of(rule): rule for rule in rules}
+    try:
+        for kind in (*_ROLE_KINDS, *_BINDING_KINDS):
+            for item in app.api.items(f"{RBAC}/{kind.lower()}s"):
+                _add(cluster, {**item, "kind": kind})
+    except ForbiddenError:
+        cluster.rbac.clear()
+    return cluster
+
+
+def rules_after_applying(cluster: Source | None, sources: Sequence[Source], now: datetime) -> list[Rule]:
+    """The rules of the cluster, once the files are applied to it."""
+    rules = dict(cluster.rules) if cluster else {}
+    for key, rule in (each for source in sources for each in source.rules.items()):
+        stored = rules.get(key)
+        if stored is None:
+            metadata = rule.metadata.with_fields(uid="/".join(key), creation_timestamp=now)
+            rules[key] = rule.with_fields(metadata=metadata)
+        elif stored.spec != rule.spec:
+            metadata = stored.metadata.with_fields(generation=stored.metadata.generation + 1)
+            rules[key] = stored.with_fields(metadata=metadata, spec=rule.spec)
+    return list(rules.values())
+
+
+class Roles:
+    """Who has which role according to RBAC objects. Later sources replace the objects of earlier ones."""
+
+    def __init__(self, sources: Sequence[Source]) -> None:
+        """The ClusterRoles of the chart lockflight need not be among them."""
+        defaults = Source("the chart lockflight")
+        for manifest in _boards(yaml.safe_load((asset("charts/lockflight") / "values.yaml").read_text())):
+            _add(defaults, manifest)
+        objects = {key: manifest for source in (defaults, *sources) for key, manifest in source.rbac.items()}
+        self._roles: dict[str, dict[tuple[str, str], Manifest]] = {}
+        self._bindings: dict[str, list[Manifest]] = {}
+        for (kind, namespace, name), manifest in objects.items():
+            if kind in _ROLE_KINDS:
+                self._roles.setdefault(namespace, {})[kind, name] = manifest
+            else:
+                self._bindings.setdefault(namespace, []).append(manifest)
+
+    def holders(self, namespace: str, verb: str, role: str) -> list[Holder]:
+        """The users and groups that may decide in a role."""
+        bindings = [*self._bindings.get("", ()), *self._bindings.get(namespace, ())]
+        roles = self._roles.get("", {}) | self._roles.get(namespace, {})
+        releasers = {
+            subject for each in bindings if each["roleRef"]["name"] == _RELEASERS for subject in _subjects(each)
+        }
+        return [
+            Holder(subject.name, subject.kind == "Group", (subject.kind, subject.name) in releasers)
+            for subject in subjects_with_right(bindings, roles, [verb], role)
+        ]

@@ -1,0 +1,307 @@
+"""The commented files of a new release process, which follow the reference model."""
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+from itertools import count
+from typing import Any, Final
+
+from lockflight.api.common import Tier
+from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
+from lockflight.cli.options import ROOT
+from lockflight.cli.stack_values import starter
+from lockflight.policy.calendar.freezes import frozen_trains
+from lockflight.policy.calendar.times import InvalidTime, holidays, load_time_zone
+from lockflight.policy.calendar.trains import trains
+from lockflight.policy.plans.yaml import is_text_without_quotes, read_document
+
+COMPANY_ROLES: Final = {
+    "cab": ("lockflight-cab", "The change advisory board (CAB) approves changes and rules, and lifts freezes."),
+    "ecab": ("lockflight-emergency-cab", "The emergency board approves emergencies, at any hour."),
+    "platform": ("lockflight-platform-admin", "The platform team edits rules. It approves nothing."),
+    "auditors": ("lockflight-auditor", "Auditors read everything, including the audit trail."),
+}
+"""The people of all teams: their ClusterRole from the chart lockflight, and what they do."""
+TEAM_ROLES: Final = ("developers", "qa", "business")
+TEAM_PLACEHOLDER: Final = "{team}"
+
+_TRAIN_LENGTH: Final = timedelta(weeks=4)
+_MIN_NOTICE: Final = timedelta(weeks=2)
+"""The default first train is far enough away that its cut-off has not passed."""
+_TUESDAY: Final = 1
+_MAX_APPLICATIONS: Final = 32
+"""How many applications one StandardChange can name."""
+_PLAIN: Final = re.compile(r"\w[-\w./]*", re.ASCII)
+
+
+@dataclass(frozen=True, slots=True)
+class Freeze:
+    """The first and last day of the yearly freeze, as dates in any two years that follow each other."""
+
+    first: date
+    last: date
+
+    @property
+    def critical_date(self) -> date:
+        """The day around which it lies: the end of the year if it includes that."""
+        return min(date(self.first.year, 12, 31), self.last)
+
+
+@dataclass(frozen=True, slots=True)
+class Company:
+    """What companies differ in."""
+
+    teams: Mapping[str, Sequence[str]]
+    """The applications of each team."""
+    time_zone: str
+    first_release: date
+    freeze: Freeze
+    people: Mapping[str, Sequence[Mapping[str, str]]]
+    """By role: the subjects that replace the default group."""
+    approvals: int = 2
+    country: str | None = None
+    subdivision: str | None = None
+    group_prefix: str | None = None
+    root: str = ROOT
+
+
+@dataclass(frozen=True, slots=True)
+class Setup:
+    """A new process."""
+
+    files: Mapping[str, str]
+    """The texts by relative path."""
+    warnings: Sequence[str]
+
+
+def default_first_release(now: datetime, time_zone: str, country: str | None, subdivision: str | None) -> date:
+    """The first Tuesday that is a business day and at least two weeks away."""
+    earliest = now.astimezone(load_time_zone(time_zone)).date() + _MIN_NOTICE
+    days = (earliest + timedelta(days=number) for number in count())
+    is_business_day = holidays(country, subdivision).is_business_day
+    return next(day for day in days if day.weekday() == _TUESDAY and is_business_day(day))
+
+
+def write_setup(company: Company, now: datetime) -> Setup:
+    """The files. Trains of the next 12 months that lie inside the freeze are moved behind it, with a warning."""
+    calendar = ReleaseCalendar.model_validate(read_document(_calendar(company, ())))
+    moves, warnings = [], []
+    for frozen in frozen_trains(calendar, (), now):
+        planned = frozen.production.astimezone(trains(calendar).zone).replace(tzinfo=None)
+        move = _move_out_of_freeze(calendar, frozen.name, planned, now)
+        if move is not None:
+            moves.append(move)
+            warnings.append(
+                f"train {frozen.name} on {planned.date()} lies inside the freeze, so rules.yaml moves it to "
+                f"{datetime.fromisoformat(move.production).date()}"
+            )
+    rules = [_calendar(company, moves), *_baselines(company), *_standard_changes(company, now)]
+    files = {
+        "rules.yaml": "# The rules for all teams. The CAB approves each edit that affects UAT or production.\n"
+        + "---\n".join(rules),
+        "people.yaml": "# Who does what for all teams. Groups and users are named as in kubectl auth whoami.\n"
+        + "---\n".join(_binding(company, role) for role in COMPANY_ROLES),
+        **{f"teams/{team}.yaml": _team(company, team) for team in company.teams},
+    }
+    return Setup(files, warnings)
+
+
+def _move_out_of_freeze(calendar: ReleaseCalendar, name: str, planned: datetime, now: datetime) -> MovedTrain | None:
+    """The same weekday in the first week that is free; None if the next train comes first."""
+    for weeks in range(1, _TRAIN_LENGTH.days // 7):
+        production = planned + timedelta(weeks=weeks)
+        move = MovedTrain(name=name, production=production.isoformat(), reason="Year-end freeze")
+        moved = calendar.with_fields(spec=calendar.spec.with_fields(moved_trains=(move,)))
+        try:
+            is_frozen = any(each.name == name for each in frozen_trains(moved, (), now))
+        except InvalidTime:
+            return None
+        if not is_frozen and trains(moved).is_business_day(production.date()):
+            return move
+    return None
+
+
+def _calendar(company: Company, moves: Sequence[MovedTrain]) -> str:
+    first, last, critical = company.freeze.first, company.freeze.last, company.freeze.critical_date
+    extent = {"before": (critical - first).days, "after": (last - critical).days}
+    freeze = ", ".join(f"{side}: {days}d" for side, days in extent.items() if days)
+    place = {"country": company.country, "subdivision": company.subdivision}
+    days_off = {field: value for field, value in place.items() if value} | {"dates": []}
+    moved = "".join(f"\n  - {_flow(move.dump())}" for move in moves) or " []"
+    return _commented(f"""\
+apiVersion: lockflight.dev/v1alpha1
+kind: ReleaseCalendar
+metadata: {{name: releases, namespace: {_flow(company.root)}}}
+spec:
+  timeZone: {_flow(company.time_zone)}
+  holidays: {_flow(days_off)} ## bd below means business days
+  sprint: {{start: "{company.first_release - _TRAIN_LENGTH}", length: 2w}}
+  # A train takes releases to production together, first on {company.first_release}. Its times count from that day.
+  train:
+    sprints: 2 ## one train every four weeks
+    cutOff: -6bd 17:00 ## a release created later takes the next train
+    candidate: -5bd 09:00 ## from then on it may enter UAT
+    production: +0bd 09:00 ## and from then on production
+    productionFor: 2bd ## what has not started by then takes the next train
+  # Single trains on other days. lockflight process check says when one lies inside a freeze.
+  movedTrains:{moved}
+  cab:
+    meetings: [{{name: weekly, rrule: FREQ=WEEKLY;BYDAY=TH, at: "14:00", submitBy: -2bd 12:00}}]
+    minLeadTime: {{Normal: 3bd}} ## from raising a normal change to its start
+  changeWindows: ## standard changes need no train, but one of these
+  - {{name: tue-thu, types: [Standard], rrule: "FREQ=WEEKLY;BYDAY=TU,TH;BYHOUR=9", duration: 6h, onHolidays: Closed}}
+  criticalDates:
+  - name: year-end ## production is frozen from {first:%B} {first.day} through {last:%B} {last.day}
+    date: "{critical:%m-%d}"
+    freeze: {{{freeze}}}
+    tiers: [Production]
+    exempt: {{changeTypes: [Emergency], hotfixes: true}}
+    override: {{approvals: [{{role: cab, count: {company.approvals}}}]}} ## who may let one other change through
+  hotfix: ## a fix of what production runs needs no train
+    tiers: [SystemTest, UAT, Production]
+    approvals: [{{role: cab, count: 1}}] ## confirms that it is one
+    backMergeWithin: 120h ## until a regular release has to contain it
+""")
+
+
+def _baselines(company: Company) -> list[str]:
+    def head(name: str) -> str:
+        metadata = _flow({"name": name, "namespace": company.root})
+        return f"apiVersion: lockflight.dev/v1alpha1\nkind: Environment\nmetadata: {metadata}"
+
+    board = f"[{{role: cab, count: {company.approvals}}}]"
+    production = f"""\
+{head("production")}
+spec:
+  tier: Production
+  calendarRef: {{name: releases}}
+  governance: {{approvals: {board}}} ## who approves these rules
+  soak: 24h ## how long a release must have run in UAT
+  entry: {{branches: [main], taggedOnly: true}}
+  changeControl: ## nothing enters without a change of one of three types
+    normal: ## the CAB approves each one
+      approvals: {board}
+      highRisk: [{{role: cab, count: {company.approvals + 1}}}]
+    standard: {{catalog: {board}}} ## the CAB approves a pattern once, see below
+    emergency: ## only for an incident of severity 1
+      approvals: [{{role: ecab, count: 1}}]
+      bypass: [Cadence, ChangeWindow, Soak, SignOffs, Order]
+      orderDownTo: SystemTest ## it may skip UAT, but no more
+      ratify: {{approvals: {board}, within: 192h}} ## afterwards, at the next meeting
+      reviewWithin: 192h
+"""
+    return [
+        "# Baselines: each team's environment of that tier inherits these rules, and can only be stricter.\n"
+        f"{head('system-test')}\nspec: {{tier: SystemTest, calendarRef: {{name: releases}}}}\n",
+        f"{head('uat')}\nspec: {{tier: UAT, calendarRef: {{name: releases}}, governance: {{approvals: {board}}}}}\n",
+        _commented(production),
+    ]
+
+
+def _standard_changes(company: Company, now: datetime) -> list[str]:
+    applications = list(dict.fromkeys(name for names in company.teams.values() for name in names))
+    texts = []
+    for number, start in enumerate(range(0, len(applications), _MAX_APPLICATIONS), 1):
+        metadata = {"name": "patch-upgrade" if number == 1 else f"patch-upgrade-{number}", "namespace": company.root}
+        text = f"""\
+apiVersion: lockflight.dev/v1alpha1
+kind: StandardChange
+metadata: {_flow(metadata)}
+spec:
+  title: Patch upgrade
+  pattern: ## anything beyond this needs a normal change
+    applications: {_flow(applications[start : start + _MAX_APPLICATIONS])}
+    environments: [production]
+    versionBump: Patch
+    mayChange: [/image] ## of the Helm values
+    kinds: [Deployment]
+  securityImpact: Only the image of a patch version changes.
+  validUntil: "{now.date() + timedelta(days=365)}" ## then the CAB decides again
+"""
+        texts.append(_commented(text))
+    return texts
+
+
+def _binding(company: Company, role: str) -> str:
+    cluster_role, job = COMPANY_ROLES[role]
+    return f"""\
+# {job}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {{name: lockflight-process-{role}}}
+roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {cluster_role}}}
+subjects: {_flow(company.people.get(role) or [{"kind": "Group", "name": role}])}
+"""
+
+
+def _team(company: Company, team: str) -> str:
+    applications = company.teams[team]
+    values = starter(team, applications, list(Tier), group_prefix=company.group_prefix)
+    is_shared = any(set(applications) & set(names) for other, names in company.teams.items() if other != team)
+    lines = []
+    for environment in values["environments"]:
+        # The baseline says who approves.
+        environment["spec"].pop("changeControl", None)
+        if is_shared:
+            environment["spec"]["target"] = {"namespace": f"{team}-{{application}}-{environment['name']}"}
+        lines.append(_environment(environment))
+    defaults = {"developers": values["people"]["releasers"], **values["people"]["signers"]}
+    people = {
+        role: _flow([_in_team(subject, team) for subject in company.people.get(role) or defaults[role]])
+        for role in TEAM_ROLES
+    }
+    operator = "" if company.root == ROOT else f"operator: {{namespace: {_flow(company.root)}}}\n"
+    return _commented(f"""\
+# One team: values for the chart lockflight-stack. For another team, copy this file and replace the names.
+stack: {_flow(team)}
+{operator}applications: {_flow(applications)}
+environments: ## what they leave out comes from rules.yaml
+{"".join(lines)}people:
+  # They create releases and changes. Add your CI: {{kind: ServiceAccount, name: ci, namespace: {team}}}
+  releasers: {people["developers"]}
+  signers:
+    qa: {people["qa"]}
+    business: {people["business"]}
+""")
+
+
+_PURPOSES: Final = {
+    Tier.LOCAL: "for developers; passing it proves nothing",
+    Tier.INTEGRATION: "every build with passed tests",
+    Tier.SYSTEM_TEST: "tagged builds; testers sign off",
+    Tier.UAT: "with the train; business users sign off",
+    Tier.PRODUCTION: "with the train and an approved change",
+}
+
+
+def _environment(environment: Mapping[str, Any]) -> str:
+    name, tier, spec = environment["name"], environment["tier"], environment["spec"]
+    if len(spec) == 1:
+        return f"- {_flow(environment)} ## {_PURPOSES[tier]}\n"
+    fields = "".join(f"    {field}: {_flow(value)}\n" for field, value in spec.items())
+    return f"- name: {name} ## {_PURPOSES[tier]}\n  tier: {tier}\n  spec:\n{fields}"
+
+
+def _in_team(subject: Mapping[str, str], team: str) -> dict[str, str]:
+    return {**subject, "name": subject["name"].replace(TEAM_PLACEHOLDER, team)}
+
+
+_COMMENT_COLUMN: Final = 50
+_COMMENT: Final = re.compile(r"^(.*) ## ([^\"\n]*)$", re.MULTILINE)
+
+
+def _commented(text: str) -> str:
+    """Align the comments that follow ``##``. Names that people gave are in quotes if they contain that."""
+    return _COMMENT.sub(lambda match: f"{match[1]:<{_COMMENT_COLUMN}}  # {match[2]}", text)
+
+
+def _flow(value: Any) -> str:
+    """YAML on one line, with quotes only where they are needed."""
+    if isinstance(value, Mapping):
+        return "{" + ", ".join(f"{key}: {_flow(member)}" for key, member in value.items()) + "}"
+    if isinstance(value, list | tuple):
+        return "[" + ", ".join(map(_flow, value)) + "]"
+    is_plain = isinstance(value, str) and _PLAIN.fullmatch(value) and is_text_without_quotes(value)
+    return str(value) if is_plain else json.dumps(value, ensure_ascii=False)
