@@ -6,6 +6,7 @@ import pytest
 
 from tests.fakes.kube_api import KubeApi
 from tests.unit.web import busy_day
+from tests.unit.web.bank import at, promotion
 from tests.unit.web.conftest import BASE, Browser, Open
 from tests.unit.web.histories import every_phase
 from tests.unit.web.test_pages import text
@@ -45,6 +46,15 @@ async def test_a_freeze_is_nobody_who_acts_and_can_be_lifted_from_its_gate(vera:
     found = await text(vera, "/promotions/shop/app-1.3.0-production")
     assert "Who acts whoever may lift the freeze Earliest start When all gates are open" in found
     assert "The freeze “Data center moves” holds it until further notice. Lift freeze move" in found
+
+
+@pytest.mark.parametrize(("reason", "is_nobody"), [("Soaking", True), ("UpstreamNotPassed", False)])
+async def test_nobody_acts_only_if_the_gates_open_by_the_clock(
+    api: KubeApi, opened: Open, reason: str, is_nobody: bool
+) -> None:
+    gates = [busy_day.gate("Soak", reason, retryAt=at(1))]
+    api.put(promotion("payments", "payments", "2.4.1", "production", "Waiting", gates=gates))
+    assert ("Who acts Nobody" in await text(await opened("jo"), WAITING)) == is_nobody
 
 
 async def test_a_rollback_is_told_on_both_pages_and_nobody_is_urged_to_repeat_the_deployment(vera: Browser) -> None:

@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta, tzinfo
-from itertools import count, pairwise
+from itertools import pairwise
 from math import ceil
 from typing import Final, Literal, TypeVar
 
@@ -282,7 +282,10 @@ def _points(over_time: Sequence[Column], values: Sequence[tuple[float, str] | No
 def _top(values: Iterable[float]) -> int:
     """A round and even number that no value exceeds."""
     highest = max(values, default=0)
-    return next(top for power in count() for step in (2, 4, 6, 8, 10) if (top := step * 10**power) >= highest)
+    magnitude = 1
+    while highest > 10 * magnitude:
+        magnitude *= 10
+    return max(ceil(highest / (2 * magnitude)), 1) * 2 * magnitude
 
 
 def _from_top(value: float, top: int) -> float:

@@ -139,6 +139,13 @@ def people_to_act(promotion: Promotion) -> list[str]:
     return list(dict.fromkeys(map(who_acts, people)))
 
 
+def only_takes_time(promotion: Promotion) -> bool:
+    """Whether it waits, and all its closed gates open at a known time."""
+    gates = closed_gates(promotion) if promotion.status.phase in (Phase.WAITING, Phase.ON_HOLD) else []
+    timed = (*_UNTIL, reasons.FREEZE_ACTIVE, reasons.FREEZE_STARTS_TOO_SOON)
+    return bool(gates) and all(gate.reason in timed and gate.retry_at is not None for gate in gates)
+
+
 def describe_phase(promotion: Promotion) -> str:
     """What the phase means; empty where the operator's own message says more."""
     status, environment = promotion.status, promotion.spec.environment_ref.name

@@ -30,7 +30,6 @@ from lockflight.web.visit import Visit
 _AT_ONCE: Final = 4
 _TRAINS: Final = 6
 _DEFAULT_DAYS: Final = 30
-_COUNTED_WITH: Final = ((Release, "releases"), (ChangeRequest, "changes"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +121,8 @@ async def _read(
 
 def _gaps(objects: ReadableObjects, stack: str) -> str:
     """What the figures of a stack depend on, but cannot be read."""
-    hidden = [plural for model, plural in _COUNTED_WITH if not objects.may_list(model, stack)]
+    may_read = {"releases": objects.may_list(Release, stack), "changes": objects.may_list(ChangeRequest, stack)}
+    hidden = [plural for plural, is_readable in may_read.items() if not is_readable]
     if hidden:
         return f"you may not read its {' and '.join(hidden)}"
     counted_kinds = [model.__name__ for model in (Environment, Promotion, Release, ChangeRequest)]

@@ -79,6 +79,7 @@ async def show(visit: Visit) -> web.Response:
         since_then=list(since_then(promotion, fates, visit.zone, visit.now)),
         undone=fates.undone_by(promotion),
         who_acts=standing.people_to_act(promotion),
+        only_takes_time=standing.only_takes_time(promotion),
         actions=_actions(visit, promotion, offered, change, fate),
         steps=_steps(visit, objects, promotion, change, fate),
         change=_change(promotion, change),
