@@ -32,10 +32,10 @@ def in_uat(version, name):
 
 
 BACKED_OUT_AFTER_THE_BACKUP = (
-    *shipped("1.0.0", "first"),
+    *shipped("1.0.0", "first", components=("app", "web")),
     step("back_up"),
     step("fail", component="app"),
-    *shipped("1.1.0", "second"),
+    *shipped("1.1.0", "second", components=("app", "web")),
     step("restore"),
 )
 HISTORIES = {
@@ -47,7 +47,6 @@ HISTORIES = {
         step("delete", kind="Release", name="1.0.0"),
         step("recover", then="rollback"),
     ),
-    "a back-out after the backup is no drift": (Rules(), *BACKED_OUT_AFTER_THE_BACKUP, step("recover", then="release")),
     "drift that only the gate knows can be accepted": (
         Rules(),
         *BACKED_OUT_AFTER_THE_BACKUP,
@@ -114,3 +113,10 @@ def test_the_invariants_hold(name):
     outcome = play(History(rules, tuple(steps)))
     assert not outcome.findings, "\n".join(map(str, (*outcome.story, *outcome.findings)))
     assert len(outcome.taken) == len(steps), "\n".join(outcome.story)
+
+
+def test_a_back_out_after_the_backup_is_no_drift_and_leaves_every_component_ours():
+    third = step("release", version="1.2.0", components=("app", "web")), *promoted("1.2.0", "third", strategy="Manual")
+    steps = (*BACKED_OUT_AFTER_THE_BACKUP, *third)
+    outcome = play(History(Rules(), steps))
+    assert (outcome.findings, outcome.story[-1]) == ([], "    third ends as Succeeded"), "\n".join(outcome.story)

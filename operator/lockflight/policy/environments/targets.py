@@ -42,7 +42,7 @@ def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetSta
     contents: dict[tuple[str, int], str] = {}
     uids, unrecorded = set(), set()
     # The latest last: numbers are used again after a cluster was restored from a backup.
-    for promotion in sorted(_tracked(promotions), key=execution_order):
+    for promotion in sorted(tracked_promotions(promotions), key=execution_order):
         uids.add(promotion.metadata.uid)
         execution = promotion.status.execution
         forward = promotion.spec.action is Action.DEPLOY and not (execution and execution.remediation)
@@ -131,7 +131,7 @@ def target_statuses(
 
     Rows survive the promotions and releases they were made from.
     """
-    promotions = _tracked(promotions)
+    promotions = tracked_promotions(promotions)
     undone = {p.metadata.uid for p in promotions if p.spec.action is not Action.REMOVE and _was_rolled_back(p)}
     result = {row.application: row for row in rows if row.promotion_uid not in undone}
     by_uid = {p.metadata.uid: p for p in promotions}
@@ -375,7 +375,7 @@ def baselines(
     ``promotions`` are those into the target, ``expected`` the Helm releases of the latest one, and ``revisions`` the
     result of ``without_foreign_labels``. ``shown`` is the target's status, which outlives its promotion.
     """
-    promotions_into = _tracked(promotions)
+    promotions_into = tracked_promotions(promotions)
     promoted = _promoted_revisions(promotions_into, shown)
     last_promoted = _last_promoted_revisions(_without_outdated(promotions_into, shown))
     replacing = unfinished_replacements(promotions_into)
@@ -546,7 +546,7 @@ def execution_order(promotion: Promotion) -> tuple[datetime, str]:
     return _started_at(promotion), promotion.metadata.name
 
 
-def _tracked(promotions: Iterable[Promotion]) -> tuple[Promotion, ...]:
+def tracked_promotions(promotions: Iterable[Promotion]) -> tuple[Promotion, ...]:
     """The promotions, without restored ones whose Helm releases were lost or have changed since the backup."""
     return tuple(promotion for promotion in promotions if _untracked_since(promotion) is None)
 

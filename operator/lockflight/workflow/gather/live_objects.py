@@ -23,6 +23,7 @@ from lockflight.policy.environments.targets import (
     installed_components,
     revision_ledger,
     revisions_fingerprint,
+    tracked_promotions,
     unfinished_replacements,
     without_foreign_labels,
 )
@@ -90,9 +91,9 @@ def without_labels_of_others(
     # Labels can name any promotion. Only those into this environment count.
     with deps.store.without_tracking():
         named = [p for uid in {r.promotion_uid for r in revisions} if (p := deps.store.promotion(uid)) is not None]
-    existing = {
-        p.metadata.uid for p in named if (p.metadata.namespace, p.spec.environment_ref.name) == (stack, environment)
-    }
+    here = (p for p in named if (p.metadata.namespace, p.spec.environment_ref.name) == (stack, environment))
+    # One that the ledger leaves out after a restore counts as deleted, or none of its revisions would be its own.
+    existing = {p.metadata.uid for p in tracked_promotions(here)}
     return without_foreign_labels(revisions, replace(ledger, promotions=ledger.promotions | existing))
 
 
