@@ -204,6 +204,8 @@ class _Reader:
         self.pages.counts["delivery, by train"] = {name: _number(total.get(name.capitalize(), "")) for name in names}
         if tiles := re.search(r"(\d+) of (\d+) failed or rolled back", _words(markup)):
             self.pages.counts["delivery"] = {"failed": int(tiles[1]), "deployments": int(tiles[2])}
+            facts = _facts(_part(markup, 'class="also-counted"', "</dl>"))
+            self.pages.counts["delivery"] |= {name.lower(): int(facts[name]) for name in ("Rollbacks", "Emergencies")}
 
     async def _audit(self) -> None:
         markup = await self.open(f"/audit?from={START:%Y-%m-%d}&to={self.stage.now():%Y-%m-%d}")

@@ -104,6 +104,13 @@ async def test_the_environment_knows_what_deleted_promotions_have_left():
     assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Replaced by 1.1.0 at TIME", "Runs")
 
 
+async def test_a_rollback_stays_one_when_its_promotion_is_deleted():
+    world = await deployed("1.0.0", "1.1.0")
+    await act(world, "Rollback", "1.0.0", "chg-1.1.0")
+    await world.delete("Promotion", "under-chg-1.1.0-rollback")
+    assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Runs", "Rolled back at TIME")
+
+
 async def test_the_day_is_named_unless_it_is_today():
     replaced, zone = fate(await deployed("1.0.0", "1.1.0"), "1.0.0"), ZoneInfo("Asia/Tokyo")
     local = replaced.at.astimezone(zone)

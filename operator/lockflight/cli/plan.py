@@ -55,7 +55,7 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
     if app.as_data:
         output.show_data(app, _data(path, gates_then, role_holders))
         return
-    zone = zone_of_calendars(calendars_of_production(objects))
+    zone, fates = zone_of_calendars(calendars_of_production(objects)), objects.train_content().fates
     problems = tuple(_frozen_schedules(objects, release_object, environment))
     if problems and path.stages[-1].passed is None:
         output.heading(f"{path.release} to {environment}: cannot start as scheduled")
@@ -65,6 +65,9 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
             output.line(f"earliest start with another schedule: {output.at(path.start, zone)}", 2)
     else:
         _headline(path, environment, role_holders, zone)
+    for name in (stage.environment for stage in path.stages):
+        for fate in fates.setbacks(app.namespace, path.release, name):
+            output.line(f"in {name}: {fate.explain(zone, app.now())}", 2)
     click.echo()
     _timeline(path, zone)
     for stage in path.stages:

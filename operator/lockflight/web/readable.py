@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import cached_property
 
 from lockflight.api.changerequest import ChangeRequest
@@ -88,6 +89,9 @@ class ReadableObjects:
         built = stacks(
             self.all(Environment, namespaces), self.all(Release, namespaces), self.all(Promotion, namespaces)
         )
+        if built and not self.may_list(Promotion, namespace):
+            # Nobody can tell then whether a release was promoted.
+            return replace(built[0], unpromoted=())
         return built[0] if built else None
 
     def fates(self, stacks: Collection[str]) -> Fates:

@@ -1,7 +1,7 @@
 """What the web pages say about production, compared with what happened. Invariants 8 and 9."""
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta
 
@@ -36,7 +36,7 @@ class Pages:
     """By change: its line among the reviews on the agenda."""
     environment: str = ""
     audit: str = ""
-    counts: dict[str, Mapping[str, int]] = field(default_factory=dict)
+    counts: dict[str, dict[str, int]] = field(default_factory=dict)
     """By page: deployments, failed, rollbacks, and emergencies, as far as it has them."""
 
 

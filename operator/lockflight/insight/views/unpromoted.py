@@ -45,8 +45,9 @@ def find_unpromoted(
         releases_of[release.spec.application].append(release)
     for promotion in promotions:
         promotions_of[promotion.spec.release_ref.name].append(promotion)
+    by_name = {each.metadata.name: each for each in environments}
     entrances = [
-        _Entrance(each, [e for e in environments if e.metadata.name in upstream_environments(each, environments)])
+        _Entrance(each, [by_name.get(name) for name in upstream_environments(each, environments)])
         for each in environments
         if not each.spec.retired
     ]
@@ -60,7 +61,8 @@ def find_unpromoted(
 @dataclass(frozen=True, slots=True)
 class _Entrance:
     environment: Environment
-    upstream: Sequence[Environment]
+    upstream: Sequence[Environment | None]
+    """None for one that does not exist."""
 
     @property
     def name(self) -> str:
@@ -78,7 +80,7 @@ class _Entrance:
             for each in release.status.environments
             if each.signed and each.digest == release.status.digest
         }
-        results = [(each.metadata.name, each.metadata.uid) in passed for each in self.upstream]
+        results = [each is not None and (each.metadata.name, each.metadata.uid) in passed for each in self.upstream]
         has_passed = any(results) if results and self.environment.spec.require is Require.ANY else all(results)
         is_refused = any(self.name in obstacle.environments for obstacle in release.status.obstacles)
         return has_passed and not is_refused and release.status.digest is not None and release.hold is None
@@ -93,7 +95,7 @@ class _Application:
         """The highest release that runs upstream and has passed it, if it is news here and nobody has promoted it."""
         if entrance.environment.spec.tier is Tier.LOCAL or (entrance.is_automatic and not entrance.upstream):
             return None
-        upstream = {target.release for each in entrance.upstream for target in each.status.targets}
+        upstream = {target.release for each in filter(None, entrance.upstream) for target in each.status.targets}
         arrived = (each for each in self.releases if not entrance.upstream or each.metadata.name in upstream)
         release = max(filter(entrance.admits, arrived), key=lambda each: version_order(each.spec.version), default=None)
         if release is None or self._was_promoted(release, entrance):

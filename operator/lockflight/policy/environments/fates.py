@@ -17,7 +17,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
 from lockflight.policy.environments.running import has_left_changes
-from lockflight.policy.environments.targets import promoted_application
+from lockflight.policy.environments.targets import PARTLY_REMOVED, promoted_application
 from lockflight.policy.terms.versions import version_order
 
 _EVERYWHERE: Final = ""
@@ -68,7 +68,7 @@ class Fate:
     still_runs_in: tuple[str, ...] = ()
     """The clusters in which it runs, although it was taken back in others."""
     is_partial: bool = False
-    """Whether a failure has left only some of its components."""
+    """Whether a failure, or a removal that did not finish, has left only some of its components."""
     came_automatically: bool = False
     """Whether ``promotion`` is a rollback by the operator."""
 
@@ -201,7 +201,7 @@ class Fates:
     def setbacks(self, stack: str, release: str, environment: str) -> tuple[Fate, ...]:
         """Each time that the release was rolled back or removed there, even if it runs again. The earliest first."""
         taken_back = (fate for fate in self.history(stack, release, environment) if fate.is_taken_back)
-        once = {fate.ended_by.metadata.name: fate for fate in taken_back if fate.ended_by is not None}
+        once = {fate.ended_by and fate.ended_by.metadata.name: fate for fate in taken_back}
         return tuple(sorted(once.values(), key=lambda fate: fate.at))
 
     def setbacks_in(self, stack: str, environment: str) -> list[Fate]:
@@ -407,7 +407,7 @@ class _Stay:
     @property
     def is_unverified(self) -> bool:
         status = self.promotion.status if self.promotion is not None else None
-        return status is not None and not any(each.verified_at for each in (status, *status.waves))
+        return status is not None and status.verified_at is None and not any(wave.verified_at for wave in status.waves)
 
     def clusters_in(self, state: State) -> tuple[str, ...]:
         return tuple(cluster for cluster, place in self.places.items() if place.state is state)
@@ -486,9 +486,11 @@ class _Replay:
             shown = [each for each in targets if _overlap(cluster, cluster_of(each.namespace))]
             since = stay.places[cluster].at
             if any(stay.release in _releases_of(each) for each in shown):
-                continue
-            if later := next((each for each in shown if each.deployed_at > since), None):
-                self._end([(stay, cluster)], _Place(State.REPLACED, later.deployed_at, successor=later.release))
+                stay.is_partial |= any(each.state == PARTLY_REMOVED for each in shown)
+            elif later := next((each for each in shown if each.deployed_at > since), None):
+                # No deployment leads to a lower version.
+                state = State.ROLLED_BACK if self._is_higher(stay.release, later.release) else State.REPLACED
+                self._end([(stay, cluster)], _Place(state, later.deployed_at, successor=later.release))
             elif is_unknown or _is_lost(stay.promotion, environment, cluster):
                 self._end([(stay, cluster)], _Place(State.UNKNOWN, since))
         for target in targets:
@@ -501,7 +503,7 @@ class _Replay:
             if not self._in(cluster) and not was_ended:
                 for release in _releases_of(target):
                     stay = self._new_stay(release, None)
-                    stay.is_partial = target.components is not None
+                    stay.is_partial = target.components is not None or target.state == PARTLY_REMOVED
                     self._arrive(stay, cluster, target.deployed_at)
 
     def _in(self, cluster: str) -> list[tuple[_Stay, str]]:
