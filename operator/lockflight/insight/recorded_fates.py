@@ -36,9 +36,13 @@ class RecordedFates:
         self._back_outs: dict[str, AuditRecordSpec] = {}
         self._fates: dict[str, Fate] = {}
         by_place: dict[tuple[object, ...], list[AuditRecord]] = {}
-        for record in (each for each in records if each.spec.subject.kind == "Promotion"):
+        self._lost: dict[tuple[str, object], AuditRecordSpec] = {}
+        """By stack and namespace: the last restore that did not know what runs there."""
+        for record in records:
             spec = record.spec
-            if spec.action is AuditAction.APPLIED:
+            if spec.action is AuditAction.RESTORED:
+                self._lost |= {(spec.stack, each.get("namespace")): spec for each in spec.facts.get("lost") or ()}
+            elif spec.action is AuditAction.APPLIED:
                 place = spec.stack, spec.facts.get("environment"), spec.facts.get("application"), _cluster(spec)
                 by_place.setdefault(place, []).append(record)
             elif spec.action is AuditAction.FINISHED:
@@ -73,7 +77,10 @@ class RecordedFates:
                 earlier.append(start)
                 may_run.append(start)
         if len(may_run) == 1 and (since := self._done_at(may_run[0].spec)):
-            self._fates[may_run[0].metadata.name] = _fate(may_run[0].spec, State.RUNS, since)
+            last = may_run[0].spec
+            restore = self._lost.get((last.stack, last.facts.get("namespace")))
+            is_lost = restore is not None and last.sequence < restore.sequence
+            self._fates[may_run[0].metadata.name] = _fate(last, State.UNKNOWN if is_lost else State.RUNS, since)
 
     def _passed_over(self, earlier: list[AuditRecord], rollback: AuditRecordSpec) -> list[AuditRecord]:
         """What was deployed and replaced since the version to which a rollback returns. It undoes those, too."""

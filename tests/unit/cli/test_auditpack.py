@@ -9,6 +9,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.cli.audit.pack import read
 from lockflight.operations import packs
 from tests.unit.cli.fakes import FakeApi, change, data, promotion, run
 from tests.unit.cli.test_audit import ROOT, bulk, manifests, sealed
@@ -66,6 +67,7 @@ def test_a_signed_pack_is_verified_with_the_public_key(tmp_path: Path, keys: tup
     pack = str(tmp_path / "pack.tgz")
     run(api(), "audit", "export", "--to", pack, "--sign", secret)
     assert run(FakeApi(), "audit", "verify-pack", pack, "--key", public).exit_code == 0
+    assert b"--key PUBLIC.pem" in read(Path(pack))["report.md"]
 
 
 def test_a_pack_with_another_signature_is_refused(tmp_path: Path, keys: tuple[str, str]) -> None:

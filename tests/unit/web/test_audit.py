@@ -76,7 +76,10 @@ async def test_the_page_and_its_downloads_list_the_same_changes(ines, tmp_path, 
     report, scope = files[audit.REPORT].decode(), audit.scope_of(files)
     assert len(shown) == count
     assert [row["Record"] for row in rows_of(sheet)] == listed_in(overview) == listed_in(report) == shown
-    assert all(verdict in each for each in (page, overview, report, *(r["Completeness"] for r in rows_of(sheet))))
+    assert all(
+        verdict in each
+        for each in (re.sub("<[^>]+>", "", page), overview, report, *(r["Completeness"] for r in rows_of(sheet)))
+    )
 
     assert (audit.check(files), files[audit.CHANGES]) == ((), sheet)
     packed = [record for chain in audit.chains_of(files) for record in chain.records]
@@ -142,7 +145,19 @@ async def test_the_page_calls_the_operator_lockflight_and_keeps_text_as_text(ine
     page = await (await ines.get(f"{BASE}/audit?tier=all")).text()
     assert "Started by Lockflight" in page
     assert "serviceaccount" not in page
-    assert "Rejected by alice (cab) as rejected: No &lt;b&gt;load&lt;/b&gt; test" in page
+    assert "Rejected by alice (cab) in change rejected: No &lt;b&gt;load&lt;/b&gt; test" in page
+
+
+@pytest.mark.parametrize(
+    ("change", "verdict"),
+    [
+        ("rejected", "Rejected by alice (cab)"),
+        ("third", "Approved by alice (cab) 1.2.0 in production: Rolled back by jo on Oct 2 at "),
+        ("inc-77", "Approved by erin (ecab) Ratified by alice (cab), bob (cab)."),
+    ],
+)
+async def test_the_page_of_a_change_begins_with_its_verdict(ines: Browser, change: str, verdict: str) -> None:
+    assert f"Who approved {change} {verdict}" in await text(ines, f"/audit/changes/payments/{change}")
 
 
 @pytest.mark.parametrize(("page", "words"), [("2", "3 to 4 of 5"), ("99", "5 to 5 of 5"), ("-²", "1 to 2 of 5")])

@@ -93,11 +93,13 @@ def _end(record: AuditRecord) -> tuple[str, Tone, str]:
     facts = record.spec.facts
     phase = str(facts.get("phase"))
     if record.spec.subject.kind == "ChangeRequest":
-        return f"The change ended as {phase.lower()}", Tone.BAD if phase == "Rejected" else Tone.QUIET, ""
+        how = "expired" if phase == "Expired" else f"was {phase.lower()}"
+        return f"The change {how}", Tone.BAD if phase == "Rejected" else Tone.QUIET, ""
     what = f"The {_NOUNS.get(facts.get('action', ''), 'deployment')} in {facts.get('environment')}"
     if phase == "Succeeded":
         return f"{what} succeeded", Tone.GOOD, ""
-    return f"{what} ended as {describe_outcome(phase).lower()}", Tone.BAD, facts.get("message", "")
+    how = phase.lower() if phase in ("Failed", "Expired") else f"was {describe_outcome(phase).lower()}"
+    return f"{what} {how}", Tone.BAD, facts.get("message", "")
 
 
 def grounds(change: RecordedChange) -> list[Fact]:
@@ -108,7 +110,6 @@ def grounds(change: RecordedChange) -> list[Fact]:
     evidence = list(_evidence(change.record))
     found = [
         Fact("Approved by", ", ".join(change.approvers) + reverted if change.approvers else "No approval counted"),
-        Fact("During freeze", ", ".join(change.freezes)),
         Fact("Skipped gates", ", ".join(skipped)),
         Fact("Evidence", evidence[0] if evidence else "", tuple(evidence[1:])),
         Fact("Plan", short(facts["planDigest"]) if facts.get("planDigest") else ""),

@@ -11,6 +11,7 @@ from lockflight.insight.population import (
     RecordedChange,
     RecordedKind,
     approvals_of_start,
+    count_by_kind,
     decider,
     describe_approval,
     unused_tickets,
@@ -99,12 +100,14 @@ def figures(changes: Sequence[RecordedChange]) -> list[Fact]:
     emergencies = [change for change in changes if change.type == ChangeType.EMERGENCY]
     rollbacks = [change for change in changes if change.kind is RecordedKind.ROLLBACK]
     in_freeze = sum(bool(change.freezes) for change in rollbacks)
-    urgent_rollbacks = sum(change.kind is RecordedKind.ROLLBACK for change in emergencies)
+    urgent_rollbacks = [change for change in emergencies if change.kind is RecordedKind.ROLLBACK]
     return [
         Fact("Deployments", f"{kinds.count(RecordedKind.DEPLOYMENT):,}"),
         Fact("Rollbacks", f"{len(rollbacks):,}", (f"{in_freeze:,} during a freeze",) if in_freeze else ()),
         Fact(
-            "Emergencies", f"{len(emergencies):,}", (f"{urgent_rollbacks:,} to roll back",) if urgent_rollbacks else ()
+            "Emergencies",
+            f"{len(emergencies):,}",
+            (f"including {count_by_kind(urgent_rollbacks)}",) if urgent_rollbacks else (),
         ),
         Fact("Changed by hand", f"{kinds.count(RecordedKind.BY_HAND):,}"),
     ]
@@ -409,7 +412,7 @@ def _after_rejection(
     who = [_person(each) if "role" in each.facts else f"ticket {each.facts.get('number')}" for each in rejections]
     reasons = [each.facts.get("comment") for each in rejections]
     rejected = [
-        ": ".join(filter(None, (f"Rejected by {person} as {each.subject.name}", reason)))
+        ": ".join(filter(None, (f"Rejected by {person} in change {each.subject.name}", reason)))
         for each, person, reason in zip(rejections, who, reasons, strict=True)
     ]
     why = "; ".join(filter(None, reasons))

@@ -10,14 +10,14 @@ from zoneinfo import ZoneInfo
 
 from aiohttp import web
 
-from lockflight.api.auditrecord import AuditAction
+from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.common import Tier
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.insight.audit import records_of_change, rule_version, rules_on
 from lockflight.insight.documents.model import Table
 from lockflight.insight.documents.overview import shared_records
 from lockflight.insight.documents.rules import changed_rules
-from lockflight.insight.population import HEADERS, count_by_kind, people_in, recorded_changes
+from lockflight.insight.population import HEADERS, count_by_kind, describe_approval, people_in, recorded_changes
 from lockflight.insight.ratifications import REFUSED, Ratifications
 from lockflight.insight.recorded_fates import name_in
 from lockflight.insight.views import audit as view
@@ -151,25 +151,6 @@ async def change(visit: Visit) -> web.Response:
     # A bulk change is in the operator's namespace, but its promotions are in the stacks.
     related = [r for each in (all_chains if stack == root else (stack, root)) for r in all_chains.get(each, [])]
 
-    def evaluate() -> dict[str, Any]:
-        records, ratifications = records_of_change(related, stack, name), Ratifications(related)
-        if not records:
-            raise web.HTTPNotFound(text=f"The audit trail in the cluster says nothing about change {name} in {stack}.")
-        done = [each for each in recorded_changes(related, *_ALWAYS) if each.change_key == (stack, name)]
-        uids = dict.fromkeys(r.spec.subject.uid for r in records if r.spec.subject.kind == "ChangeRequest")
-        starts = [each for each in done if each.record.spec.action is AuditAction.APPLIED]
-        people = {header: name_in(records[0], who) for header, who in zip(HEADERS, people_in(records), strict=True)}
-        if starts:
-            people["Released by"] = ", ".join(dict.fromkeys(who for each in starts for who in each.started_by))
-        return {
-            "people": people,
-            "ratifiers": [who for uid in uids for who in ratifications.by(uid)],
-            "refusers": [who for uid in uids for who in ratifications.by(uid, REFUSED)],
-            "done": done,
-            "events": [event(record, ratifications) for record in records],
-            "starts": [(each, grounds(each), list(view.basis(each.record, ratifications))) for each in starts],
-        }
-
     return visit.page(
         "audit_change.html",
         title=f"Who approved {name}",
@@ -177,8 +158,37 @@ async def change(visit: Visit) -> web.Response:
         name=name,
         outcome=view.describe_outcome,
         command=f"lockflight -n {stack} audit show {name}",
-        **await visit.site.workers.trail(evaluate),
+        **await visit.site.workers.trail(partial(_story, visit, related, stack, name)),
     )
+
+
+def _story(visit: Visit, related: Sequence[AuditRecord], stack: str, name: str) -> dict[str, Any]:
+    """What the page shows of one change. Raises HTTPNotFound."""
+    records, ratifications = records_of_change(related, stack, name), Ratifications(related)
+    if not records:
+        raise web.HTTPNotFound(text=f"The audit trail in the cluster says nothing about change {name} in {stack}.")
+    done = [each for each in recorded_changes(related, *_ALWAYS) if each.change_key == (stack, name)]
+    own = [r.spec for r in records if r.spec.subject.kind == "ChangeRequest"]
+    uids = dict.fromkeys(spec.subject.uid for spec in own)
+    starts = [each for each in done if each.record.spec.action is AuditAction.APPLIED]
+    people = {header: name_in(records[0], who) for header, who in zip(HEADERS, people_in(records), strict=True)}
+    rejections = [spec for spec in own if spec.action is AuditAction.REFUSED]
+    if starts:
+        people["Released by"] = ", ".join(dict.fromkeys(who for each in starts for who in each.started_by))
+    return {
+        "people": people,
+        "ratifiers": [who for uid in uids for who in ratifications.by(uid)],
+        "refusers": [who for uid in uids for who in ratifications.by(uid, REFUSED)],
+        "rejecters": [] if done else [describe_approval({**r.facts, "by": r.by}) for r in rejections],
+        "done": done,
+        "taken_back": dict.fromkeys(
+            f"{fate.version} in {fate.environment}: {fate.describe(visit.zone, visit.now)}"
+            for fate in (each.fate for each in done)
+            if fate is not None and fate.is_taken_back
+        ),
+        "events": [event(record, ratifications) for record in records],
+        "starts": [(each, grounds(each), list(view.basis(each.record, ratifications))) for each in starts],
+    }
 
 
 async def rules(visit: Visit) -> web.Response:

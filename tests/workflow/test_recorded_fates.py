@@ -1,0 +1,93 @@
+"""The audit records alone say what became of a deployment, in the words that the objects have for it."""
+
+from datetime import timedelta
+
+import pytest
+
+from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.promotion import Promotion
+from lockflight.insight.population import RecordedChange, recorded_changes
+from lockflight.insight.ratifications import Ratifications
+from lockflight.insight.views.audit import Scope
+from lockflight.insight.views.exceptions import find_exceptions
+from lockflight.policy.environments.fates import Fates
+from tests.workflow.test_metrics import MeasuredWorld
+from tests.workflow.world import PRODUCTION, FakeWorld
+
+
+def year(world: FakeWorld) -> Scope:
+    return Scope(world.clock.now() - timedelta(days=365), world.clock.now() + timedelta(days=1))
+
+
+def changes(world: FakeWorld, records: list[AuditRecord] | None = None) -> tuple[RecordedChange, ...]:
+    return recorded_changes(records or world.records(), year(world).begin, year(world).end)
+
+
+async def backed_out_in_a_freeze(world: MeasuredWorld) -> None:
+    await world.upgrade("production", {})
+    await world.freeze()
+    await world.advance(hours=1)
+    original = {"name": changes(world)[-1].change}
+    await world.promote("payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef=original)
+    await world.minutes(1)
+
+
+async def rolled_back_past_another(world: MeasuredWorld) -> None:
+    await world.upgrade("production", {})
+    await world.advance(hours=1)
+    await world.deploy("1.2.0", "production")
+    await world.advance(hours=1)
+    await world.emergency("back", "payments-1.0.0", "HelmRollback")
+    await world.settle()
+    await world.approve("back")
+    await world.promote("payments-1.0.0", "production", name="b", action="Rollback", changeRequestRef={"name": "back"})
+    await world.minutes(1)
+
+
+async def failed(world: MeasuredWorld) -> None:
+    await world.environment("production", PRODUCTION)
+    await world.deploy("1.0.0", "production")
+    await world.advance(hours=1)
+    world.helm.fail("payments-app")
+    await world.deploy("1.1.0", "production")
+
+
+@pytest.mark.parametrize("story", [backed_out_in_a_freeze, rolled_back_past_another, failed])
+async def test_records_and_objects_agree(story) -> None:
+    await story(world := MeasuredWorld())
+    objects = world.cluster.everything()
+    fates = Fates(objects)
+    from_objects = {each.metadata.name: fates.of_promotion(each) for each in objects if isinstance(each, Promotion)}
+    from_records = {change.record.spec.subject.name: change.fate.describe() for change in changes(world)}
+    assert from_records == {name: fate.describe() for name, fate in from_objects.items()}
+    assert any(words.startswith("Rolled back") for words in from_records.values())
+
+
+async def test_a_rollback_during_a_freeze_is_marked_also_in_the_records_of_older_operators() -> None:
+    await backed_out_in_a_freeze(world := MeasuredWorld())
+    older = [
+        each.with_fields(
+            spec=each.spec.with_fields(facts={k: v for k, v in each.spec.facts.items() if k != "authorization"})
+        )
+        for each in world.records()
+    ]
+    for records in (world.records(), older):
+        assert [change.freezes for change in changes(world, records)] == [(), (), ("payments/stop",)]
+
+
+@pytest.mark.parametrize(("is_deployed", "carried_out"), [(True, "Deployment of payments 1.0.0"), (False, "no")])
+async def test_an_approval_after_a_rejection_is_an_exception(fake: FakeWorld, is_deployed, carried_out) -> None:
+    await fake.environment("production", PRODUCTION)
+    release = await fake.release("1.0.0")
+    for name, person, decision in (("first", "alice", "Rejected"), ("second", "bob", "Approved")):
+        await fake.change(name, release)
+        await fake.settle()
+        await fake.approve(name, person, decision)
+        await fake.advance(minutes=1)
+    if is_deployed:
+        await fake.promote(release, "production", changeRequestRef={"name": "second"})
+        await fake.settle()
+    (kind,) = find_exceptions(year(fake), changes(fake), fake.records(), (), Ratifications())
+    (entry,) = kind.entries
+    assert entry.details == ("Rejected by alice (cab) as first", "Then approved by bob (cab)")
+    assert entry.cells[3].startswith(carried_out)
