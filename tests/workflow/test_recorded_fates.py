@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.auditrecord import AuditAction
 from lockflight.api.promotion import Promotion
 from lockflight.insight.population import RecordedChange, recorded_changes
 from lockflight.insight.ratifications import Ratifications
@@ -19,8 +19,8 @@ def year(world: FakeWorld) -> Scope:
     return Scope(world.clock.now() - timedelta(days=365), world.clock.now() + timedelta(days=1))
 
 
-def changes(world: FakeWorld, records: list[AuditRecord] | None = None) -> tuple[RecordedChange, ...]:
-    return recorded_changes(records or world.records(), year(world).begin, year(world).end)
+def changes(world: FakeWorld) -> tuple[RecordedChange, ...]:
+    return recorded_changes(world.records(), year(world).begin, year(world).end)
 
 
 async def backed_out_in_a_freeze(world: MeasuredWorld) -> None:
@@ -63,16 +63,10 @@ async def test_records_and_objects_agree(story) -> None:
     assert any(words.startswith("Rolled back") for words in from_records.values())
 
 
-async def test_a_rollback_during_a_freeze_is_marked_also_in_the_records_of_older_operators() -> None:
+async def test_a_back_out_during_a_freeze_is_marked_and_is_no_freeze_exception() -> None:
     await backed_out_in_a_freeze(world := MeasuredWorld())
-    older = [
-        each.with_fields(
-            spec=each.spec.with_fields(facts={k: v for k, v in each.spec.facts.items() if k != "authorization"})
-        )
-        for each in world.records()
-    ]
-    for records in (world.records(), older):
-        assert [change.freezes for change in changes(world, records)] == [(), (), ("payments/stop",)]
+    assert [change.freezes for change in changes(world)] == [(), (), ("payments/stop",)]
+    assert not world.records(AuditAction.OVERRIDDEN)
 
 
 @pytest.mark.parametrize(("is_deployed", "carried_out"), [(True, "Deployment of payments 1.0.0"), (False, "no")])
@@ -89,5 +83,5 @@ async def test_an_approval_after_a_rejection_is_an_exception(fake: FakeWorld, is
         await fake.settle()
     (kind,) = find_exceptions(year(fake), changes(fake), fake.records(), (), Ratifications())
     (entry,) = kind.entries
-    assert entry.details == ("Rejected by alice (cab) as first", "Then approved by bob (cab)")
+    assert entry.details == ("Rejected by alice (cab) in change first", "Then approved by bob (cab)")
     assert entry.cells[3].startswith(carried_out)

@@ -6,10 +6,12 @@ import io
 import json
 import re
 from collections.abc import AsyncIterator
-from datetime import datetime
+from copy import deepcopy
+from datetime import datetime, timedelta
 
 import pytest
 
+from lockflight.api.auditrecord import AuditRecord
 from lockflight.cli.audit.pack import read
 from lockflight.insight import audit
 from lockflight.insight.population import recorded_changes
@@ -18,7 +20,7 @@ from lockflight.web.pages import downloads
 from lockflight.writers import markdown
 from tests.fakes.kube_api import KubeApi
 from tests.unit.cli.fakes import FakeApi, data, run
-from tests.unit.web.bank import ROOT
+from tests.unit.web.bank import NOW, ROOT
 from tests.unit.web.conftest import BASE, Browser, Open
 from tests.unit.web.quarter import payments, quarter
 from tests.unit.web.test_pages import text
@@ -129,6 +131,14 @@ def test_the_summary_of_the_overview_agrees_with_its_lists() -> None:
     assert [rejected[name] for name in ("Change", "Rejected by", "Reason", "Approved by")] == [
         "again", "alice (cab)", "No <b>load</b> test", "bob (cab)",
     ]  # fmt: skip
+
+
+def test_the_records_of_older_operators_name_the_freeze_too() -> None:
+    manifests = deepcopy(payments())
+    for each in manifests:
+        each["spec"]["facts"].pop("authorization", None)
+    changes = recorded_changes(map(AuditRecord.model_validate, manifests), NOW - timedelta(days=90), NOW)
+    assert [change.freezes for change in changes if change.freezes] == [("payments/year-end",)]
 
 
 def test_commands_tell_ratifiers_from_approvers() -> None:

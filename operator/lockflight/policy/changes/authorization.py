@@ -8,9 +8,16 @@ from lockflight.api.authorization import Authorization, CountedApproval, PassedF
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.promotion import Outcome
 from lockflight.policy.approvals.conditions import condition_of
-from lockflight.policy.calendar.freezes import freeze_key
+from lockflight.policy.calendar.freezes import freeze_key, freezes_for_target
+from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.emergency import is_emergency, may_skip_metrics
-from lockflight.policy.changes.override import active_freezes, freeze_exempts, freeze_override
+from lockflight.policy.changes.override import (
+    active_freezes,
+    freeze_exempts,
+    freeze_override,
+    freezes_for_promotion,
+    promotion_target,
+)
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.verdicts import NamedVerdict
@@ -24,6 +31,8 @@ def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) 
     if control is None or s.change is None:
         return Authorization(approvals=(), freezes=freezes)
     is_back_out = any(each.verdict.reason == reasons.BACK_OUT for each in verdicts)
+    if is_back_out:
+        freezes = _freezes_during_back_out(s, now)[:64]
     indexes = _approvals_of_deployment(s, s.change) if is_back_out else approvals_of_change(verdicts)
     overriding = [index for freeze in freezes for index in freeze.overridden_by]
     terms = emergency_terms(control) if is_emergency(s.change) and not is_back_out else None
@@ -83,6 +92,18 @@ def _approvals_of_deployment(s: Snapshot, change: ChangeRequest) -> tuple[int, .
     environment = s.promotion.spec.environment_ref.name
     uses = [use for use in change.status.used_by if use.environment == environment and not use.rollback]
     return uses[-1].approvals if uses else None
+
+
+def _freezes_during_back_out(s: Snapshot, now: datetime) -> tuple[PassedFreeze, ...]:
+    """No freeze stops a back-out, but auditors ask which were active. An invalid calendar must not stop it either."""
+    target = promotion_target(s)
+    if target is None:
+        return ()
+    try:
+        active = freezes_for_promotion(s, target, now).active
+    except InvalidTime:
+        active = freezes_for_target(s.freezes, target, now).active
+    return tuple(PassedFreeze(freeze=freeze_key(each.freeze)) for each in active)
 
 
 def _passed_freezes(s: Snapshot, now: datetime) -> Iterator[PassedFreeze]:
