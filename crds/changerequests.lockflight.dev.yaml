@@ -1967,12 +1967,19 @@ spec:
                 type: string
               submissions:
                 default: []
-                description: A person submits a change that automation created. `by` and `groups` are stamped by the API
-                  server.
+                description: A person submits a change that automation created, or answers a deferral. The API server
+                  stamps `by`.
                 items:
-                  description: A person submits a change that automation created. `by` and `groups` are stamped by the
-                    API server.
+                  description: A person submits a change that automation created, or answers a deferral. The API server
+                    stamps `by`.
                   properties:
+                    answers:
+                      description: Indexes of the deferrals in approvals that the comment answers.
+                      items:
+                        format: int64
+                        type: integer
+                      maxItems: 32
+                      type: array
                     by:
                       description: User who submitted it. Stamped by the API server.
                       maxLength: 253

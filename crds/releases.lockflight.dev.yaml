@@ -698,6 +698,35 @@ spec:
                 - since
                 type: object
                 x-kubernetes-map-type: atomic
+              bulkChanges:
+                description: The bulk changes that include the release, and have not ended.
+                items:
+                  description: A bulk change that includes the release. The people of a stack usually may not read it.
+                  properties:
+                    environments:
+                      description: Its environments.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 8
+                      type: array
+                    name:
+                      description: Name of the ChangeRequest in the operator's namespace.
+                      maxLength: 253
+                      type: string
+                    usedIn:
+                      description: Those in which a promotion of the release has succeeded under it.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 8
+                      type: array
+                  required:
+                  - name
+                  - environments
+                  type: object
+                maxItems: 16
+                type: array
               components:
                 description: The digest of a component's chart. It never changes once written.
                 items:

@@ -50,6 +50,7 @@ SLOW = (
     "tests/workflow/test_history.py",
     "tests/workflow/test_many_stacks.py",
     "tests/workflow/test_metrics.py",
+    "tests/workflow/test_no_dead_ends.py",
     "tests/workflow/test_process.py",
     "tests/workflow/test_quarter.py",
     "tests/workflow/test_record_comparison.py",

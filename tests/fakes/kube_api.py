@@ -174,10 +174,12 @@ class KubeApi:
         if verb == "delete":
             self.delete(found["kind"], info["namespace"], info["name"])
             return web.json_response(found)
-        merged = {**found["spec"], **given["spec"]}
-        return self._store(
-            request, {**found, "spec": {key: value for key, value in merged.items() if value is not None}}
-        )
+        spec = _merged(found["spec"], given["spec"])
+        found["metadata"]["generation"] += spec != found["spec"]
+        return self._store(request, {**found, "spec": spec})
+
+    async def _lease(self, request: web.Request) -> web.Response:
+        raise _refused(web.HTTPForbidden, 403, f"{self._user_of(request).name} cannot read leases")
 
     def _store(self, request: web.Request, obj: Manifest) -> web.Response:
         if "dryRun" in request.query:
@@ -231,6 +233,7 @@ class KubeApi:
                 web.post(GROUP + "/namespaces/{namespace}/{plural}", self._write),
                 web.patch(GROUP + "/namespaces/{namespace}/{plural}/{name}", self._write),
                 web.delete(GROUP + "/namespaces/{namespace}/{plural}/{name}", self._write),
+                web.get("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}", self._lease),
                 web.get("/api/v1/namespaces", self._metadata),
                 web.get("/api/v1/namespaces/{namespace}/secrets", self._metadata),
                 web.post("/apis/authentication.k8s.io/v1/selfsubjectreviews", self._who_am_i),
@@ -253,6 +256,15 @@ class KubeApi:
             yield self.url
         finally:
             await runner.cleanup()
+
+
+def _merged(current: Any, patch: Any) -> Any:
+    """RFC 7386."""
+    if not isinstance(patch, dict):
+        return patch
+    before = current if isinstance(current, dict) else {}
+    merged = {**before, **{key: _merged(before.get(key), value) for key, value in patch.items()}}
+    return {key: value for key, value in merged.items() if value is not None}
 
 
 def _refused(error: type[web.HTTPException], code: int, message: str, reason: str = "") -> web.HTTPException:

@@ -81,7 +81,7 @@ class FindingStatus(Schema):
 
 
 class Submission(Schema):
-    """A person submits a change that automation created. ``by`` and ``groups`` are stamped by the API server."""
+    """A person submits a change that automation created, or answers a deferral. The API server stamps ``by``."""
 
     role: Label = Field(description="Role in which the person submits the change.")
     comment: Comment | None = Field(None, description="Optional comment.")
@@ -89,6 +89,9 @@ class Submission(Schema):
     groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
     generation: int | None = Field(
         None, description="Generation submitted. Set automatically; any other value than the current one is refused."
+    )
+    answers: Annotated[tuple[int, ...], Field(max_length=32)] | None = Field(
+        None, description="Indexes of the deferrals in approvals that the comment answers."
     )
 
 

@@ -568,6 +568,19 @@ class Obstacle(Schema):
     waits: bool | None = Field(None, description="True if a promotion will wait at the gate instead of being rejected.")
 
 
+class BulkChangeUse(Schema):
+    """A bulk change that includes the release. The people of a stack usually may not read it."""
+
+    name: ObjectName = Field(description="Name of the ChangeRequest in the operator's namespace.")
+    environments: Annotated[tuple[ObjectName, ...], Field(max_length=8)] = Field(description="Its environments.")
+    used_in: Annotated[tuple[ObjectName, ...], Field(max_length=8)] = Field(
+        (), description="Those in which a promotion of the release has succeeded under it."
+    )
+
+
+MAX_BULK_CHANGES = 16
+
+
 class ReleaseStatus(Schema):
     """Current state. People and pipelines write evidence; the operator writes everything else."""
 
@@ -624,6 +637,9 @@ class ReleaseStatus(Schema):
     )
     in_use: bool = Field(
         False, description="True while the release is running in an environment or has an unfinished promotion."
+    )
+    bulk_changes: Annotated[tuple[BulkChangeUse, ...], Field(max_length=MAX_BULK_CHANGES)] | None = Field(
+        None, description="The bulk changes that include the release, and have not ended."
     )
 
 

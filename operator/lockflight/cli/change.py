@@ -1,6 +1,6 @@
-"""``change create`` and ``change new``: raise a change."""
+"""``change create``, ``new``, and ``edit``: raise a change, and correct it."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
@@ -28,12 +28,14 @@ from lockflight.cli import changelife, output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
 from lockflight.cli.objects import create as make
-from lockflight.cli.objects import first_problem, get, wait_for
-from lockflight.cli.options import DURATION, environments_option
+from lockflight.cli.objects import first_problem, get, parse, wait_for
+from lockflight.cli.options import DURATION, change_argument, confirm, environments_option, yes_option
 from lockflight.cli.reopen import reopen, schedule_of, schedule_options
 from lockflight.cli.stack_objects import zone_of_stack
 from lockflight.cli.views import read_change_diff, show_change_diff
-from lockflight.operations.changes import completed, default_name, draft
+from lockflight.operations import changes
+from lockflight.operations.changes import completed, default_name, possible_draft, refuse_misfit, rollback_plan
+from lockflight.policy.approvals.required import lacks_submission
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,11 +73,11 @@ class ActivityOptions:
 def activity_options(function: Callable[..., None]) -> Callable[..., None]:
     """Add the options for an activity."""
     for option in (
-        click.option("--step", "steps", multiple=True, help="Activity: a rollback step; repeat, in order."),
+        click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order."),
         click.option(
             "--strategy",
-            type=click.Choice([Strategy.MANUAL.value, Strategy.RESTORE.value, Strategy.ROLL_FORWARD.value]),
-            help="Activity: rollback strategy. [default: Manual]",
+            type=click.Choice([s.value for s in Strategy]),
+            help="Rollback strategy. [default: that of the release, or with Helm; for an activity, Manual]",
         ),
         click.option(
             "--application",
@@ -123,6 +125,7 @@ def change() -> None:
 
 for _command in (
     changelife.submit,
+    changelife.answer,
     changelife.review,
     changelife.hold,
     changelife.unhold,
@@ -235,6 +238,7 @@ def create(
         )
     except ValidationError as problem:
         raise click.UsageError(first_problem(problem)) from problem
+    refuse_misfit(app, spec, name)
     created = make(app, ChangeRequest, name, spec.dump(), prefix="chg-")
     output.show_object(app, created, CHANGE_REQUEST.plural, "created")
     if not app.as_data:
@@ -318,7 +322,8 @@ def new(
     one. The command waits until the operator has added plan, risk, and conflicts. You cannot approve the change
     yourself.
     """
-    activity_spec = ActivityOptions(activity, description, duration, applications, strategy, steps)
+    plan_of_activity = (None, ()) if release_name else (strategy, steps)
+    activity_spec = ActivityOptions(activity, description, duration, applications, *plan_of_activity)
     schedule = schedule_of(app, schedule_start, schedule_end)
     _no_hotfix_by_pattern(hotfix, standard)
     if bool(release_name) == activity_spec.anything or (
@@ -327,15 +332,18 @@ def new(
         msg = "give --release, or --activity with --description, --duration, --step, and --schedule-start and -end"
         raise click.UsageError(msg)
     drafted = _drafted(app, release_name, environments, standard) if release_name else activity_spec.spec(environments)
-    statements = {
+    statements: dict[str, Any] = {
         "title": title,
         "reason": reason,
         "risk": {"assessment": assessment} if assessment else None,
         "impact": _impact(security, customers, downtime),
         "hotfix": {"defect": hotfix} if hotfix else None,
     }
+    if strategy or steps:
+        statements["rollbackPlan"] = _plan(drafted, strategy, steps)
     spec = completed(drafted, {**statements, "schedule": schedule})
     called = name or (default_name(app, release_name, environments[0]) if release_name else None)
+    refuse_misfit(app, spec, called)
     called = make(app, ChangeRequest, called, spec.dump(), prefix="chg-")["metadata"]["name"]
 
     def assessed() -> ChangeRequest | None:
@@ -357,4 +365,69 @@ def _drafted(app: App, name: str, environments: Sequence[str], standard: str | N
     if len(environments) != 1:
         msg = "give only one --env, or use lockflight change create for a change that covers several environments"
         raise click.UsageError(msg)
-    return draft(get(app, Release, name), get(app, Environment, environments[0]), standard)
+    return possible_draft(app, get(app, Release, name), get(app, Environment, environments[0]), standard)
+
+
+def _plan(spec: Mapping[str, Any], strategy: str | None, steps: Sequence[str]) -> dict[str, Any]:
+    """The rollback plan of a spec, with what the options replace. Raises InputError."""
+    plan = spec.get("rollbackPlan") or {}
+    chosen = strategy or plan.get("strategy") or Strategy.MANUAL
+    # The steps for one strategy say nothing about another.
+    return rollback_plan(chosen, steps or (plan.get("steps", ()) if chosen == plan.get("strategy") else ()))
+
+
+@change.command()
+@change_argument
+@click.option("--title", help="Title, on one line.")
+@click.option("--reason", help="Why.")
+@click.option("--assessment", help="Risk assessment: what could go wrong, and how that was checked.")
+@impact_options
+@click.option("--strategy", type=click.Choice([s.value for s in Strategy]), help="Rollback strategy.")
+@click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order. Replaces all steps.")
+@schedule_options
+@click.option("--normal", is_flag=True, help="Make a standard change a normal one, which people approve.")
+@yes_option
+@command_options
+@pass_app
+def edit(app: App, /, *, change: str, yes: bool, **given: Any) -> None:
+    """Correct a change that has not been used. You cannot approve it afterwards.
+
+    An edit voids all approvals, so the command names them and asks first. To answer a deferral without that, use
+    change answer.
+    """
+    shown = get(app, ChangeRequest, change)
+    statements = _edits(app, shown, given)
+    if not statements:
+        msg = "say what to edit, such as --assessment TEXT"
+        raise click.UsageError(msg)
+    is_edit = changes.why_not_editable(shown) is None and changes.edited_fields(shown, statements)
+    if is_edit and (voided := list(changes.voided_by_edit(shown))):
+        output.note(f"the edit voids {', and '.join(voided)}")
+        if not confirm(app, f"Edit {change}?", yes=yes):
+            output.note(f"{change}: nothing was changed")
+            return
+    written, is_changed = changes.edit_change(app, shown, statements)
+    output.show_object(app, written, CHANGE_REQUEST.plural, "edited" if is_changed else "unchanged")
+    if is_changed and lacks_submission(parse(ChangeRequest, written)):
+        output.note(
+            f"a program created it, so a person has to submit this version: {app.command(f'change submit {change}')}"
+        )
+
+
+def _edits(app: App, shown: ChangeRequest, given: Mapping[str, Any]) -> dict[str, Any]:
+    """The statements for the options that were given. An empty text removes an optional field."""
+    statements: dict[str, Any] = {name: given[name] for name in ("title", "reason") if given[name] is not None}
+    if given["assessment"] is not None:
+        statements["risk"] = {"assessment": given["assessment"] or None}
+    if impact := {
+        name: given[name] or None for name in ("security", "customers", "downtime") if given[name] is not None
+    }:
+        statements["impact"] = impact
+    if given["strategy"] or given["steps"]:
+        statements["rollbackPlan"] = _plan(shown.spec.dump(), given["strategy"], given["steps"])
+    start, end = given["schedule_start"], given["schedule_end"]
+    if end and not start and shown.spec.schedule is not None:
+        statements["schedule"] = {"end": end}
+    elif schedule := schedule_of(app, start, end):
+        statements["schedule"] = schedule
+    return statements | (changes.as_normal(shown) if given["normal"] else {})

@@ -32,6 +32,7 @@ from lockflight.cli.options import (
 from lockflight.cli.stack_objects import zone_of_stack
 from lockflight.insight.decisions import drift_of_record, review_fields
 from lockflight.insight.views.drift import drift_lines
+from lockflight.operations import changes
 from lockflight.policy.changes.story import story_of
 
 
@@ -47,9 +48,23 @@ def submit(app: App, *, change: str, role: str, comment: str | None) -> None:
     if change_request.status.phase is not None and change_request.status.phase.ended:
         msg = f"change {change} is {change_request.status.phase}: raise another one"
         raise CliError(msg)
-    entry = signed_entry(app, change_request.metadata.generation, role=role, comment=comment)
-    written = app.api.append(CHANGE_REQUEST, app.namespace, change, "submissions", entry)
-    output.show_object(app, written, CHANGE_REQUEST.plural, f"submitted as {role} by {entry['by']}")
+    written = changes.submit_change(app, change, change_request.metadata.generation, role, comment=comment)
+    by = written["status"]["submissions"][-1]["by"]
+    output.show_object(app, written, CHANGE_REQUEST.plural, f"submitted as {role} by {by}")
+
+
+@click.command(cls=Command)
+@change_argument
+@click.option("--comment", required=True, metavar="TEXT", help="The answer. Kept permanently.")
+@command_options
+@pass_app
+def answer(app: App, *, change: str, comment: str) -> None:
+    """Answer those who have deferred a change. The agenda shows it next to their question.
+
+    This voids no approval. You cannot approve the change afterwards.
+    """
+    written, is_new = changes.answer_deferrals(app, change, comment)
+    output.show_object(app, written, CHANGE_REQUEST.plural, "answered" if is_new else "unchanged")
 
 
 @click.command(cls=Command)
@@ -183,7 +198,8 @@ def override(app: App, change: str, freezes: Sequence[str], reason: str) -> None
 @pass_app
 def cancel(app: App, change: str, reason: str) -> None:
     """Cancel a change permanently. What was already done under it still has to be reviewed."""
-    _edited(app, change, {"cancel": {"reason": reason}}, "canceled")
+    written, is_changed = changes.cancel_change(app, change, reason)
+    output.show_object(app, written, CHANGE_REQUEST.plural, "canceled" if is_changed else "unchanged")
 
 
 def incident_of(incident: str, severity: str, opened_at: str | None, now: str) -> dict[str, Any]:

@@ -198,7 +198,8 @@ def _raise(
     change, result = ensure_emergency_change(app, request)
     _show(app, change, CHANGE_REQUEST.plural, result)
     name = change["metadata"]["name"]
-    promotion, result = ensure_promotion(app, release.metadata.name, target.metadata.name, name, action)
+    reason = request.reason if action is Action.ROLLBACK else None
+    promotion, result = ensure_promotion(app, release.metadata.name, target.metadata.name, name, action, reason)
     _show(app, promotion, PROMOTION.plural, result)
     change_request = _assessed(app, name, fields["timeout"])
     if app.as_data:

@@ -16,7 +16,16 @@ from lockflight.cli.commands import Command, Group
 from lockflight.cli.objects import create, edit, first_problem, list_all, parse
 from lockflight.cli.options import complete_environments, complete_releases, parse_moment
 from lockflight.insight.views.wording import when
-from lockflight.operations.freezes import freeze_spec, hold_release, lift_freeze, trains_frozen_by, wall_clock
+from lockflight.operations.freezes import (
+    freeze_spec,
+    hold_release,
+    lift_freeze,
+    read_unmatched,
+    same_freeze,
+    still_covering,
+    trains_frozen_by,
+    wall_clock,
+)
 
 
 @click.group(cls=Group)
@@ -79,7 +88,8 @@ def now(
 ) -> None:
     """Begin a freeze now. Nothing new starts until it ends or is lifted.
 
-    In the operator's namespace (-n lockflight-system), it applies to every stack.
+    In the operator's namespace (-n lockflight-system), it applies to every stack. Repeating the command declares no
+    second freeze. It warns of a tier or an application that does not exist.
     """
     from pydantic import ValidationError
 
@@ -102,6 +112,13 @@ def now(
         abort=abort,
     )
     _check_environments(app, environments)
+    twin = same_freeze(app, spec)
+    if twin is not None and name in (None, twin.metadata.name):
+        existing = app.api.get(FREEZE_WINDOW, app.namespace, twin.metadata.name)
+        output.show_object(app, existing, FREEZE_WINDOW.plural, "unchanged")
+        lift_it = app.command(f"freeze lift {twin.metadata.name} --reason WHY")
+        output.note(f"this freeze exists already: to end it, run {lift_it}")
+        return
     freeze_name = name or f"freeze-{app.now():%Y%m%d-%H%M%S}"
     created = create(app, FreezeWindow, freeze_name, spec.dump())
     until = (
@@ -110,6 +127,8 @@ def now(
         else f"until lifted: {app.command(f'freeze lift {freeze_name} --reason WHY')}"
     )
     output.show_object(app, created, FREEZE_WINDOW.plural, f"created, in force {until}")
+    for warning in read_unmatched(app, spec):
+        output.note(f"! {warning}")
     if not app.as_data:
         for warning in trains_frozen_by(app, parse(FreezeWindow, created)):
             output.note(f"! {warning}")
@@ -146,6 +165,8 @@ def lift(app: App, name: str, reason: str) -> None:
     roles = ", ".join(f"{need.count} {need.role}" for need in needed.approvals) if needed else ""
     result = f"will be lifted once approved by {roles}: see status.howToApprove" if needed else "lifted"
     output.show_object(app, lifted, FREEZE_WINDOW.plural, result)
+    for other in still_covering(app, parse(FreezeWindow, lifted)):
+        output.note(f"! {other} still covers the same, until {other.local_time(other.span.end)}")
 
 
 def _zone(name: str | None, *, needed: bool) -> tuple[ZoneInfo, str]:

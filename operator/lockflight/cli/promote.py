@@ -15,9 +15,9 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, Group
 from lockflight.cli.objects import create, get, list_all, note_missing_operator, parse, wait_for
 from lockflight.cli.options import environment_option, promotion_argument, release_argument, timeout_option
-from lockflight.operations.dead_ends import DeadEnds
+from lockflight.operations.dead_ends import DeadEnds, Foresight
 from lockflight.operations.deployed import configuration_change
-from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, has_ended
+from lockflight.operations.promotions import DEPLOYED_AND_WAITING, abort_promotion, change_of, has_ended
 from lockflight.operations.promotions import TRIES as TRIES
 from lockflight.operations.promotions import check_existing_promotion as check_existing_promotion
 from lockflight.operations.promotions import ensure_promotion as ensure_promotion
@@ -37,21 +37,32 @@ _STARTED = (Phase.DEPLOYING, Phase.VERIFYING)
     help="Change to run under; for a bulk change, NAMESPACE/NAME. [default: the open change for both]",
 )
 @click.option("--rollback", is_flag=True, help="Roll back to RELEASE, which ran there before.")
+@click.option("--reason", help="Why, such as for a rollback. It is kept in the audit trail.")
 @click.option("--wait", is_flag=True, help="Wait until the promotion has ended; exit code 0 only if it succeeded.")
 @timeout_option
 @command_options
 @pass_app
 def promote(
-    app: App, *, release: str, environment: str, change: str | None, rollback: bool, wait: bool, timeout: timedelta
+    app: App,
+    *,
+    release: str,
+    environment: str,
+    change: str | None,
+    rollback: bool,
+    wait: bool,
+    timeout: timedelta,
+    reason: str | None = None,
 ) -> None:
     """Promote a release to an environment.
 
     Nothing is deployed until all gates are open. If there already is an open promotion of the release to the
     environment, it is kept. A release that is already running is deployed again if the environment's values have
     changed since, also those in a ConfigMap or Secret, or if the target has drifted.
+
+    If the promotion could only be rejected, none is created, and the error says what to run instead.
     """
     action = Action.ROLLBACK if rollback else Action.DEPLOY
-    created, result = ensure_promotion(app, release, environment, change, action)
+    created, result = ensure_promotion(app, release, environment, change, action, reason)
     promotion = parse(Promotion, created)
     name = promotion.metadata.name
     if not (app.as_data and wait):
@@ -209,6 +220,8 @@ def rerun(app: App, *, promotion: str) -> None:
     if tries >= MOST:
         msg = f"the verification of {release} failed in {environment} {tries} times: fix it, and release a new version"
         raise CliError(msg)
+    named = change_of(previous) if previous.spec.change_request_ref else None
+    Foresight(app, release, environment).check(named)
     spec = {key: value for key, value in previous.spec.dump().items() if key != "abort"}
     name = free_name(release, environment, Action.DEPLOY, {p.metadata.name for p in same_request})
     created = create(app, Promotion, name, spec)

@@ -38,7 +38,7 @@ def _common(command: Callable[..., None]) -> Callable[..., None]:
             help="For a new change: impact on security. [default: that later fixes are undone, or access is removed]",
         ),
         click.option("--assessment", help="For a new change: what could go wrong, and how that was checked."),
-        click.option("--reason", help="For a new change: the reason."),
+        click.option("--reason", help="Why. It is kept in the audit trail, and required for a new change."),
         click.option("--change", metavar="CHANGE", help="Change to run under. [default: the open change that matches]"),
         environment_option,
         click.argument("application"),
@@ -95,7 +95,7 @@ def _create_promotion(app: App, request: RollbackRequest, change: str | None) ->
         if created is not None and not app.as_data:
             output.show_object(app, created, CHANGE_REQUEST.plural, "created")
     release, environment = request.release.metadata.name, request.target.metadata.name
-    promotion, result = ensure_promotion(app, release, environment, name, request.action)
+    promotion, result = ensure_promotion(app, release, environment, name, request.action, request.reason)
     output.show_object(app, promotion, PROMOTION.plural, result)
     if app.as_data:
         return

@@ -132,8 +132,7 @@ def _beyond(s: Steps) -> None:
     s.passed(f"{release}-integration", "Succeeded")
     s.through_uat(release)
     _change(s, "std-2", release, "--standard", "patch-upgrade")
-    promotion = s.promote(release, "production")
-    s.n.because(s.judged(promotion, "StandardPattern", "PatternExceeded"))
+    s.lockflight("jo", "promote", release, "--env", "production", refused=True)
     s.lockflight("jo", "change", "cancel", "std-2", "--reason", "more replicas need a normal change")
 
 
@@ -194,8 +193,7 @@ def _without_it(s: Steps) -> None:
     s.n.chapter(
         "The next release does not contain the hotfix", "A release without the hotfix cannot replace it in production."
     )
-    promotion = s.promote(s.release("1.1.0"), "production")
-    s.n.because(s.judged(promotion, "Version", "HotfixNotIncluded"))
+    s.lockflight("jo", "promote", s.release("1.1.0"), "--env", "production", refused=True)
 
 
 def _late(s: Steps, hotfix: str) -> None:

@@ -118,6 +118,11 @@ class StackObjects:
         objects_then = [adjusted for obj in self._objects if (adjusted := as_of(obj, when)) is not None]
         return StackObjects(self.stack, self.options.root_namespace, objects_then, when, self._reader)
 
+    def including(self, planned: AnyObject) -> "StackObjects":
+        """The objects with one that does not exist yet."""
+        objects = (*self._objects, planned)
+        return StackObjects(self.stack, self.options.root_namespace, objects, self._now, self._reader)
+
     def promotions(self, release: str, environment: str) -> list[Promotion]:
         """Promotions of the release to the environment."""
         return [

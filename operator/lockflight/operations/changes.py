@@ -1,36 +1,101 @@
-"""Raises the change for a release."""
+"""Raises, edits, and cancels changes, and answers their deferrals."""
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, Final
 
 from pydantic import ValidationError
 
 from lockflight.api.changerequest import (
+    BEGUN,
+    ENDED,
     ChangePhase,
     ChangeRequest,
     ChangeRequestSpec,
+    Strategy,
 )
+from lockflight.api.common import ChangeType
 from lockflight.api.environment import Environment
+from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.operations.dead_ends import Foresight
+from lockflight.operations.errors import CliError, ForbiddenError, InputError
+from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
+    edit,
     invalid,
     list_all,
+    parse,
+    signed_entry,
 )
 from lockflight.operations.promotions import free_name
+from lockflight.operations.rollbacks import why_no_way_back
 from lockflight.operations.session import Session
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.automatic import draft_change
+from lockflight.policy.changes.tickets import current_ticket
+from lockflight.policy.terms.commands import review_command
+
+REQUESTER: Final = "requester"
+"""The role in which authors submit a change, and answer its deferrals."""
+BY_PEOPLE: Final = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
+"""The strategies that need steps."""
 
 
 def default_name(app: Session, release: str, environment: str) -> str:
-    """``<release>-<environment>``, then ``…-2`` and so on after changes that are used up or have ended.
+    """``<release>-<environment>``, then ``…-2`` and so on after changes that are spent or have ended.
 
-    The name of an open change stays, so that repeating the command raises no second one.
+    The name of a usable change stays, so that repeating the command raises no second one.
     """
     changes = list_all(app, ChangeRequest, app.namespace)
     phases = {existing.metadata.name: existing.status.phase for existing in changes}
     over = {name for name, phase in phases.items() if phase and (phase.ended or phase is ChangePhase.REVIEW)}
+    if free_name(release, environment, Action.DEPLOY, over) in phases:
+        over |= Foresight(app, release, environment).prospect().spent.keys()
     return free_name(release, environment, Action.DEPLOY, over)
+
+
+def refuse_misfit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
+    """Raise CliError if nothing could start under a new change, such as a standard one outside of its pattern."""
+    action = Action.REMOVE if spec.removes else Action.DEPLOY
+    for environment in spec.environments if spec.release else ():
+        misfit = Foresight(app, spec.release, environment, action).misfit(spec, name)
+        if misfit is not None:
+            options = f"--release {spec.release} --env {environment} --assessment RISK --security-impact IMPACT"
+            msg = f"the change could not be used in {environment}: {misfit.verdict.message}"
+            raise CliError(msg, advice=f"run {app.command(f'change new {options}')}")
+
+
+def strategy_of_helm(app: Session, release: Release, target: Environment) -> Strategy | None:
+    """How Helm would undo a deployment of the release; None if it cannot, so that people have to."""
+    application = release.spec.application
+    if release.spec.irreversible():
+        return None
+    if not any(running.application == application for running in target.status.targets):
+        return Strategy.UNINSTALL
+    with suppress(ForbiddenError):
+        if why_no_way_back(app, target, application) is not None:
+            return None
+    return Strategy.HELM_ROLLBACK
+
+
+def possible_draft(app: Session, release: Release, target: Environment, standard: str | None = None) -> dict[str, Any]:
+    """Like ``draft``, but without a plan that gate RollbackPlan would refuse once people have approved it."""
+    drafted = draft(release, target, standard)
+    strategy = drafted.get("rollbackPlan", {}).get("strategy")
+    if strategy == Strategy.HELM_ROLLBACK and strategy_of_helm(app, release, target) is None:
+        del drafted["rollbackPlan"]
+    return drafted
+
+
+def rollback_plan(strategy: str, steps: Sequence[str]) -> dict[str, Any]:
+    """A plan for a change's spec. Raises InputError."""
+    if strategy in BY_PEOPLE and not steps:
+        msg = "rollbackPlan.steps: people carry this out, so describe at least one step"
+        raise InputError(msg, field="rollbackPlan.steps")
+    return {"strategy": str(strategy), "steps": list(steps)}
 
 
 def draft(release: Release, target: Environment, standard: str | None = None) -> dict[str, Any]:
@@ -48,3 +113,146 @@ def completed(drafted: Mapping[str, Any], statements: Mapping[str, Any]) -> Chan
         return ChangeRequestSpec.model_validate({**drafted, **{k: value for k, value in statements.items() if value}})
     except ValidationError as error:
         raise invalid(error) from error
+
+
+def why_not_editable(change: ChangeRequest) -> str | None:
+    """Why a change stays as it is; None if its author may edit it."""
+    name, phase = change.metadata.name, change.status.phase
+    if change.spec.unauthorized is not None:
+        return f"change {name} records what was done without permission: it can only be reviewed"
+    if phase in ENDED or change.spec.cancel is not None:
+        return (
+            f"change {name} is {phase if phase in ENDED else ChangePhase.CANCELED}, which is final: raise another one"
+        )
+    if change.status.used_by or phase in BEGUN:
+        return f"change {name} has been used, so it stays as it was approved: raise another one"
+    return None
+
+
+def voided_by_edit(change: ChangeRequest) -> Iterator[str]:
+    """What no longer counts after an edit, in words."""
+    status = change.status
+    uncounted = {each.index for each in status.uncounted_approvals or ()}
+    latest = {(e.on_behalf_of or e.by, e.role): (index, e) for index, e in enumerate(status.approvals)}
+    for (person, role), (index, entry) in latest.items():
+        is_current = entry.generation in (None, change.metadata.generation) and index not in uncounted
+        if entry.decision == "Approved" and is_current:
+            yield f"the approval of {person} ({role})"
+    if (ticket := current_ticket(change)) is not None and ticket.id is not None:
+        yield f"whatever was decided in ticket {ticket.number or ticket.id} in {ticket.system}"
+
+
+def edited_fields(change: ChangeRequest, statements: Mapping[str, Any]) -> dict[str, Any]:
+    """The merge patch of what differs from the change's spec. None removes a field. Raises InputError."""
+    before = change.spec.dump()
+    try:
+        after = ChangeRequestSpec.model_validate(_merged(before, statements)).dump()
+    except ValidationError as error:
+        raise invalid(error) from error
+    return _difference(before, after)
+
+
+def _merged(current: Mapping[str, Any], statements: Mapping[str, Any]) -> dict[str, Any]:
+    merged = dict(current)
+    for key, value in statements.items():
+        merged[key] = (_merged(current.get(key) or {}, value) or None) if isinstance(value, Mapping) else value
+    return {key: value for key, value in merged.items() if value is not None}
+
+
+def _difference(before: Mapping[str, Any], after: Mapping[str, Any]) -> dict[str, Any]:
+    patch = {}
+    for key in dict.fromkeys([*before, *after]):
+        old, new = before.get(key), after.get(key)
+        is_default = old is None and new == []
+        if old != new and not is_default:
+            patch[key] = _difference(old or {}, new) if isinstance(new, Mapping) else new
+    return patch
+
+
+def can_become_normal(change: ChangeRequest) -> bool:
+    """The API server keeps the type of a change once somebody has decided on it."""
+    return change.spec.type is ChangeType.STANDARD and not change.status.approvals
+
+
+def as_normal(change: ChangeRequest) -> dict[str, Any]:
+    """The statements that make a normal change of a standard one. Raises CliError if that is too late."""
+    if change.spec.type is not ChangeType.NORMAL and not can_become_normal(change):
+        msg = "only a standard change on which nobody has decided can become a normal one: cancel it, and raise another"
+        raise CliError(msg)
+    return {"type": ChangeType.NORMAL.value, "standardChangeRef": None}
+
+
+def edit_change(app: Session, shown: ChangeRequest, statements: Mapping[str, Any]) -> tuple[Manifest, bool]:
+    """Edit the change that the person was shown. Also returns False if it says all that already.
+
+    Raises CliError, also if the edit would void an approval that they did not know of, and InputError.
+    """
+    manifest = app.api.get(CHANGE_REQUEST, app.namespace, shown.metadata.name)
+    change = parse(app, ChangeRequest, manifest)
+    if (refusal := why_not_editable(change)) is not None:
+        raise CliError(refusal)
+    patch = edited_fields(change, statements)
+    if not patch:
+        return manifest, False
+    if (end := (patch.get("schedule") or {}).get("end")) and datetime.fromisoformat(end) <= app.now():
+        msg = "schedule.end: this has passed, so the change would expire at once"
+        raise InputError(msg, field="schedule.end")
+    if not set(voided_by_edit(change)) <= set(voided_by_edit(shown)):
+        msg = f"change {change.metadata.name} was approved a moment ago, and the edit would void that: look at it again"
+        raise CliError(msg)
+    return edit(app, CHANGE_REQUEST, manifest, patch), True
+
+
+def submit_change(app: Session, name: str, generation: int, role: str = REQUESTER, **fields: object) -> Manifest:
+    """Add the person's entry to ``status.submissions``. Raises CliError."""
+    entry = signed_entry(app, generation, role=role, **fields)
+    return app.api.append(CHANGE_REQUEST, app.namespace, name, "submissions", entry)
+
+
+def why_not_answerable(change: ChangeRequest) -> str | None:
+    """Why there is nothing to answer; None if there is."""
+    name, phase = change.metadata.name, change.status.phase
+    if phase is not None and phase.ended:
+        return f"change {name} is {phase}, so nobody decides on it anymore: raise another one"
+    return None if standing_deferrals(change) else f"nobody has deferred change {name}, so there is nothing to answer"
+
+
+def answer_deferrals(app: Session, name: str, text: str) -> tuple[Manifest, bool]:
+    """Answer those who have deferred a change. That is no edit, so it voids nothing.
+
+    Also returns False if they have this answer already. Raises CliError and InputError.
+    """
+    manifest = app.api.get(CHANGE_REQUEST, app.namespace, name)
+    change, text = parse(app, ChangeRequest, manifest), text.strip()
+    if (refusal := why_not_answerable(change)) is not None:
+        raise CliError(refusal)
+    if not text:
+        msg = "comment: it must not be empty"
+        raise InputError(msg, field="comment")
+    deferrals = standing_deferrals(change)
+    if all(any(answer.comment == text for answer in deferral.answers) for deferral in deferrals):
+        return manifest, False
+    indexes = [deferral.index for deferral in deferrals]
+    return submit_change(app, name, change.metadata.generation, comment=text, answers=indexes), True
+
+
+def why_not_cancelable(change: ChangeRequest) -> str | None:
+    """Why a change cannot be canceled; None if it can."""
+    name, phase = change.metadata.name, change.status.phase
+    if change.spec.cancel is not None:
+        return f"change {name} is canceled already: {change.spec.cancel.reason}"
+    if phase is ChangePhase.REVIEW:
+        return f"change {name} was carried out, so it can only be reviewed"
+    return f"change {name} has ended already: {phase}" if phase in ENDED else None
+
+
+def cancel_change(app: Session, name: str, reason: str) -> tuple[Manifest, bool]:
+    """Cancel a change. Also returns False if somebody has done so already. Raises CliError and InputError."""
+    manifest = app.api.get(CHANGE_REQUEST, app.namespace, name)
+    change = parse(app, ChangeRequest, manifest)
+    if change.spec.cancel is not None:
+        return manifest, False
+    if (refusal := why_not_cancelable(change)) is not None:
+        review = f"run {review_command(app.namespace, name)}" if change.status.phase is ChangePhase.REVIEW else ""
+        raise CliError(refusal, advice=review)
+    return edit(app, CHANGE_REQUEST, manifest, edited_fields(change, {"cancel": {"reason": reason}})), True

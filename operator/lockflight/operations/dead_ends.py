@@ -1,21 +1,186 @@
-"""Reads what decides whether a release still gets to an environment by itself."""
+"""Keeps people out of dead ends: refuses what could only be rejected, and notices when waiting is in vain."""
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
 
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest, ChangeRequestSpec
+from lockflight.api.common import Meta, Ref
+from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Promotion
+from lockflight.api.kinds import AnyObject
+from lockflight.api.promotion import Action, ChangeRef, Promotion, PromotionSpec
 from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
-from lockflight.operations.errors import ForbiddenError, NotFoundError
+from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.operations.objects import LEASE, list_all
 from lockflight.operations.session import Session
+from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
 from lockflight.policy.promotion.dead_ends import DeadEnd, Way, find_dead_end
+from lockflight.policy.promotion.refusals import change_refusal, release_refusal
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.verdicts import NamedVerdict, denied
 
 _READ_AGAIN_AFTER: Final = timedelta(seconds=15)
+_PLANNED: Final = "planned"
+
+
+@dataclass(frozen=True, slots=True)
+class Prospect:
+    """What is certain about a promotion before it exists. Changes are named as the promotion would name them."""
+
+    refusal: NamedVerdict | None = None
+    """Why it would be rejected under any change."""
+    usable: tuple[str, ...] = ()
+    """The changes that it would find, and under which it may start."""
+    spent: Mapping[str, NamedVerdict] = field(default_factory=dict)
+    """Those under which it never would, and why."""
+
+    @property
+    def change_to_name(self) -> str | None:
+        """The only usable change, if the operator would take spent ones into account, too."""
+        return self.usable[0] if self.spent and len(self.usable) == 1 else None
+
+
+class Foresight:
+    """Asks the operator's gates about the promotions of a release to an environment, before they are created.
+
+    If the person may not read all that decides it, it finds nothing.
+    """
+
+    def __init__(self, app: Session, release: str, environment: str, action: Action = Action.DEPLOY) -> None:
+        self._app, self._environment, self._action = app, environment, action
+        self._name, self._objects = release, _read_for_gates(app)
+
+    def prospect(self, change: str | None = None) -> Prospect:
+        """For a promotion under ``change``, or else under the one that the operator finds."""
+        s = self._snapshot(change)
+        if s is None:
+            return Prospect()
+        now, verdicts = self._app.now(), self._unread_bulk_changes(s, change)
+        for found in s.changes:
+            name = change_name_in_stack(found, s.stack)
+            # One that has ended only concerns the promotions that name it, or that have waited for it.
+            if change is not None or not (found.status.phase and found.status.phase.ended):
+                verdicts[name] = change_refusal(s if change else self._snapshot(name) or s, now)
+        return Prospect(
+            release_refusal(s, now),
+            tuple(name for name, verdict in verdicts.items() if verdict is None),
+            {name: verdict for name, verdict in verdicts.items() if verdict is not None},
+        )
+
+    def check(self, change: str | None = None) -> str | None:
+        """The change that the promotion has to name. Raises CliError if it would never start."""
+        prospect = self.prospect(change)
+        self.refuse(prospect.refusal)
+        if prospect.spent and not prospect.usable:
+            problem = "; ".join(each.verdict.message for each in prospect.spent.values())
+            raise CliError(f"{self._subject}: {problem}", advice=self._how_to_get_a_change(change))
+        return change or prospect.change_to_name
+
+    def refuse(self, refusal: NamedVerdict | None) -> None:
+        """Raise CliError for a refusal."""
+        if refusal is not None:
+            msg = f"{self._subject}: {refusal.verdict.message}"
+            raise CliError(msg)
+
+    def misfit(self, spec: ChangeRequestSpec, name: str | None = None) -> NamedVerdict | None:
+        """Why nothing would start under a change that is about to be raised. ``name`` is for the message."""
+        if self._objects is None:
+            return None
+        meta = Meta(name=name or _PLANNED, namespace=self._app.namespace, uid=_PLANNED, generation=1)
+        if self._objects.store.get(ChangeRequest, meta.namespace, meta.name) is not None:
+            # Raising it will fail for its name.
+            return None
+        s = self._snapshot(meta.name, ChangeRequest(metadata=meta, spec=spec))
+        return change_refusal(s, self._app.now()) if s is not None else None
+
+    def _snapshot(self, change: str | None, planned: ChangeRequest | None = None) -> Snapshot | None:
+        stack = self._app.namespace
+        objects = self._objects.including(planned) if self._objects and planned else self._objects
+        release = objects.store.get(Release, stack, self._name) if objects else None
+        if objects is None or release is None:
+            return None
+        namespace, _, name = (change or "").rpartition("/")
+        spec = PromotionSpec(
+            release_ref=Ref(name=self._name),
+            environment_ref=Ref.model_construct(name=self._environment),
+            action=self._action,
+            # The API server checks the name.
+            change_request_ref=ChangeRef.model_construct(name=name, namespace=namespace or None) if change else None,
+        )
+        meta = Meta(name=_PLANNED, namespace=stack, uid=_PLANNED, creation_timestamp=self._app.now())
+        return objects.outlook(release, self._environment, Promotion(metadata=meta, spec=spec)).snapshot
+
+    def _unread_bulk_changes(self, s: Snapshot, change: str | None) -> dict[str, NamedVerdict | None]:
+        """What the release's status tells about the bulk changes that the person may not read."""
+        if self._objects is None or s.release is None or self._action is not Action.DEPLOY:
+            return {}
+        root, verdicts = self._app.root, dict[str, NamedVerdict | None]()
+        for each in s.release.status.bulk_changes or ():
+            name = qualified_name(root, each.name)
+            is_unread = self._objects.store.get(ChangeRequest, root, each.name) is None
+            if is_unread and self._environment in each.environments and change in (None, name):
+                used = denied(reasons.APPROVAL_USED, f"it has already succeeded there under bulk change {name}")
+                verdicts[name] = (
+                    NamedVerdict(reasons.CHANGE_CONTROL, used) if self._environment in each.used_in else None
+                )
+        return verdicts
+
+    @property
+    def _subject(self) -> str:
+        if self._action is Action.REMOVE:
+            return f"{self._name} cannot be removed from {self._environment}"
+        if self._action is Action.ROLLBACK:
+            return f"{self._environment} cannot go back to {self._name}"
+        return f"{self._name} cannot be promoted to {self._environment}"
+
+    def _how_to_get_a_change(self, named: str | None) -> str:
+        app, place = self._app, f"--env {self._environment}"
+        others = self.prospect().usable if named else ()
+        if len(others) == 1 and self._action is Action.DEPLOY:
+            return f"run {app.command(f'promote {self._name} {place} --change {others[0]}')}"
+        release = self._objects.store.get(Release, app.namespace, self._name) if self._objects else None
+        application = release.spec.application if release else "APPLICATION"
+        if self._action is Action.REMOVE:
+            return f"run {app.command(f'remove {application} {place} --reason WHY --assessment RISK')}"
+        if self._action is Action.ROLLBACK:
+            return (
+                f"run {app.command(f'rollback {application} {place} --to {self._name} --reason WHY --assessment RISK')}"
+            )
+        new = app.command(f"change new --release {self._name} {place} --assessment RISK --security-impact IMPACT")
+        return f"run {new}, then {app.command(f'promote {self._name} {place}')}"
+
+
+def _read_for_gates(app: Session) -> StackObjects | None:
+    """The objects from which gates deny. None if the person cannot read all rules, or one of the objects."""
+    stack, root, objects = app.namespace, app.root, list[AnyObject]()
+    namespaces = tuple(dict.fromkeys((stack, root)))
+    try:
+        # Without any of the rules, a gate may seem stricter than it is.
+        for namespace in namespaces:
+            objects += list_all(app, Environment, namespace)
+            objects += list_all(app, ReleaseCalendar, namespace)
+            objects += list_all(app, StandardChange, namespace)
+        # Promotions are read before releases and changes, whose status follows from them.
+        objects += list_all(app, Promotion, stack)
+        objects += list_all(app, Release, stack)
+        objects += list_all(app, ChangeRequest, stack)
+    except ForbiddenError:
+        return None
+    for namespace in namespaces:
+        with suppress(ForbiddenError):
+            objects += list_all(app, Delegation, namespace)
+    with suppress(ForbiddenError):
+        objects += list_all(app, ChangeRequest, root) if root != stack else ()
+    if app.unreadable or _is_operator_elsewhere(app, root):
+        return None
+    return StackObjects(stack, root, objects, app.now())
 
 
 def read_way(app: Session, name: str, root: str) -> Way | None:
@@ -53,16 +218,17 @@ class DeadEnds:
         """``progress`` is what the command itself sees of the release."""
         now = self._app.now()
         if self._read is None or self._read[0] != progress or now - self._read[1] >= _READ_AGAIN_AFTER:
-            way = None if self._is_operator_elsewhere() else read_way(self._app, release, self._root)
+            way = None if _is_operator_elsewhere(self._app, self._root) else read_way(self._app, release, self._root)
             self._found = find_dead_end(way, environment, now) if way else None
             self._read, self.is_known = (progress, now), way is not None
         return self._found
 
-    def _is_operator_elsewhere(self) -> bool:
-        """Then so are the baselines, which may let an environment take releases automatically."""
-        try:
-            with suppress(ForbiddenError):
-                self._app.api.lease(self._root, LEASE)
-        except NotFoundError:
-            return True
-        return False
+
+def _is_operator_elsewhere(app: Session, root: str) -> bool:
+    """Then so are the baselines, which may permit more than an environment does without them."""
+    try:
+        with suppress(ForbiddenError):
+            app.api.lease(root, LEASE)
+    except NotFoundError:
+        return True
+    return False

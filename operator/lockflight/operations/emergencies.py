@@ -13,6 +13,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.errors import (
     AlreadyExistsError,
     CliError,
@@ -22,8 +23,9 @@ from lockflight.operations.objects import (
     create,
     get,
     invalid,
+    list_all,
 )
-from lockflight.operations.promotions import check_existing_promotion
+from lockflight.operations.promotions import check_existing_promotion, numbered
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import draft_rollback_plan, promotion_name
 from lockflight.policy.environments.settings import DEFAULT_SEVERITIES
@@ -81,8 +83,24 @@ def ensure_emergency_change(app: Session, request: Emergency) -> tuple[Manifest,
         raise invalid(error) from error
     name = request.name or _name(incident["id"], release_name, environment)
     # Check this first: a promotion under another change would block the new one.
-    check_existing_promotion(app, release, target, action, name)
+    if check_existing_promotion(app, release, target, action, name) is None:
+        _refuse_dead_end(Foresight(app, release_name, environment, action), name, spec)
     return _ensure_change(app, name, spec)
+
+
+def _refuse_dead_end(foresight: Foresight, name: str, spec: ChangeRequestSpec) -> None:
+    """Raise CliError if the promotion would be rejected, so that nobody is woken up to approve it."""
+    prospect = foresight.prospect(name)
+    foresight.refuse(prospect.refusal or foresight.misfit(spec, name))
+    if name in prospect.spent:
+        msg = f"change {name} already exists and has ended or is used up"
+        raise CliError(msg, advice="choose another name with --name")
+
+
+def free_change_name(app: Session, incident: str, release: str, environment: str) -> str:
+    """The usual name of the change, numbered if the incident has had one for this release before."""
+    taken_names = {change.metadata.name for change in list_all(app, ChangeRequest, app.namespace)}
+    return numbered(_name(incident, release, environment), taken_names)
 
 
 def accepted_severities(target: Environment) -> Sequence[str]:

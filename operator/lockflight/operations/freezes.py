@@ -1,15 +1,20 @@
 """Declares and lifts freezes, and puts releases on hold."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from datetime import datetime
+from itertools import product
+from typing import Final
 
 from pydantic import ValidationError
 
-from lockflight.api.common import Tier
+from lockflight.api.common import Meta, Tier, listed
 from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec, OnRunning, Override
+from lockflight.api.freezewindow import Exempt, FreezeWindow, FreezeWindowSpec, OnRunning, Override, Selector
 from lockflight.api.kinds import FREEZE_WINDOW, RELEASE
+from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.operations.errors import ForbiddenError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
     edit_by_name,
@@ -19,8 +24,13 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import calendars_of_stack, objects_in_root
-from lockflight.policy.calendar.freezes import describe_frozen_train, freeze_key, frozen_trains
+from lockflight.policy.calendar.freezes import ActiveFreeze, describe_frozen_train, freeze_key, frozen_trains, is_lifted
+from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.calendar.windows import Target, critical_freezes, freeze_occurrences, freeze_selects
+
+_MAX_LISTED: Final = 400
+"""Characters of a list of names."""
 
 
 def freeze_spec(
@@ -54,6 +64,125 @@ def freeze_spec(
         raise invalid(error) from error
 
 
+def same_freeze(app: Session, spec: FreezeWindowSpec) -> FreezeWindow | None:
+    """The freeze of this namespace that says the same, for the same reason, and that nobody has lifted."""
+    with suppress(ForbiddenError):
+        wanted = _meaning(FreezeWindow(metadata=Meta(name="planned", namespace=app.namespace), spec=spec), app.now())
+        for freeze in list_all(app, FreezeWindow, app.namespace):
+            if wanted is not None and freeze.spec.lift is None and _meaning(freeze, app.now()) == wanted:
+                return freeze
+    return None
+
+
+def _meaning(freeze: FreezeWindow, now: datetime) -> Hashable | None:
+    """What a freeze does from now on, however that is written. None if it is over or invalid."""
+    spec, span = freeze.spec, _next_span(freeze, now)
+    if span is None:
+        return None
+    selector, exempt = spec.environments or Selector(), spec.exempt or Exempt()
+    selected = (selector.tiers, selector.names, spec.applications, exempt.change_types)
+    rules = (bool(exempt.hotfixes), spec.override, spec.recurrence, spec.on_running is OnRunning.ABORT)
+    return tuple(spec.reason.casefold().split()), max(span.start, now), span.end, *map(frozenset, selected), rules
+
+
+def _next_span(freeze: FreezeWindow, now: datetime) -> Span | None:
+    try:
+        nearest = freeze_occurrences(freeze).around(now)
+    except InvalidTime:
+        return None
+    return nearest.current or nearest.next
+
+
+def unmatched(
+    spec: FreezeWindowSpec, environments: Sequence[Environment], releases: Iterable[Release], scope: str
+) -> Iterator[str]:
+    """What a freeze selects in vain, with the names that exist. ``scope`` says where, such as the name of a stack."""
+    if not environments:
+        yield f"{scope} has no environments, so this freezes nothing"
+        return
+    selector = spec.environments or Selector()
+    names, tiers = {e.metadata.name for e in environments}, {e.spec.tier.value for e in environments}
+    applications = {release.spec.application for release in releases}
+    applications |= {running.application for e in environments for running in e.status.targets}
+    parts = (
+        ("environment", selector.names, names),
+        ("environment in tier", [tier.value for tier in selector.tiers], tiers),
+        ("application", spec.applications, applications),
+    )
+    problems = [
+        f"{scope} has no {noun} {', '.join(unknown)}, only {listed(sorted(existing), _MAX_LISTED) or 'none'}"
+        for noun, wanted, existing in parts
+        if (unknown := [name for name in wanted if name not in existing])
+    ]
+    freeze = FreezeWindow(metadata=Meta(name="planned", namespace=""), spec=spec)
+    targets = product(environments, applications if spec.applications else [""])
+    if any(freeze_selects(freeze, Target(e.metadata.name, e.spec.tier, name)) for e, name in targets):
+        yield from problems
+        return
+    places = listed(sorted({f"{e.metadata.name} ({e.spec.tier})" for e in environments}), _MAX_LISTED)
+    causes = problems or [f"no environment of {scope} has both that name and that tier: it has {places}"]
+    yield f"this freezes nothing now: {'; '.join(causes)}"
+
+
+def read_unmatched(app: Session, spec: FreezeWindowSpec) -> Iterator[str]:
+    """The same for a freeze in the session's namespace. Nothing if the person may not read what it could select."""
+    with suppress(ForbiddenError):
+        environments, is_for_all = _environments_in_scope(app), app.namespace == app.root
+        releases = list_all(app, Release, None if is_for_all else app.namespace) if spec.applications else ()
+        yield from unmatched(spec, environments, releases, "the cluster" if is_for_all else app.namespace)
+        if not environments and not is_for_all:
+            stacks = {e.metadata.namespace for e in list_all(app, Environment, None)} - {app.root}
+            yield from [f"the stacks are {listed(sorted(stacks), _MAX_LISTED)}"] if stacks else ()
+
+
+def _environments_in_scope(app: Session) -> Sequence[Environment]:
+    if app.namespace != app.root:
+        return list_all(app, Environment, app.namespace)
+    return [each for each in list_all(app, Environment, None) if each.metadata.namespace != app.root]
+
+
+def still_covering(app: Session, freeze: FreezeWindow) -> list[ActiveFreeze]:
+    """The other freezes that hold some of what ``freeze`` holds, now or when it begins, as far as the person sees."""
+    span = _next_span(freeze, app.now())
+    if span is None:
+        return []
+    at, others = max(span.start, app.now()), dict[str, FreezeWindow]()
+    for namespace in (app.namespace, None if app.namespace == app.root else app.root):
+        with suppress(ForbiddenError):
+            others |= {freeze_key(each): each for each in list_all(app, FreezeWindow, namespace)}
+    environments: Sequence[Environment] = ()
+    with suppress(ForbiddenError, InvalidTime):
+        environments = _environments_in_scope(app)
+        for calendar in _calendars(app, environments):
+            others |= {each.metadata.uid: each for each in critical_freezes(calendar, at)}
+    others.pop(freeze_key(freeze), None)
+    spans = ((other, _next_span(other, at)) for other in others.values() if not is_lifted(other))
+    return [
+        ActiveFreeze(other, its_span)
+        for other, its_span in spans
+        if its_span is not None and its_span.covers(at) and _overlap(freeze, other, environments, app.root)
+    ]
+
+
+def _overlap(freeze: FreezeWindow, other: FreezeWindow, environments: Sequence[Environment], root: str) -> bool:
+    """Whether both select one target. Without ``environments``, whether they could."""
+    places = [
+        (e.metadata.name, e.spec.tier) for e in environments if other.metadata.namespace in (root, e.metadata.namespace)
+    ]
+    if not environments:
+        names = [name for each in (freeze, other) if each.spec.environments for name in each.spec.environments.names]
+        places = list(product(names or [""], Tier))
+    applications = (*freeze.spec.applications, *other.spec.applications) or ("",)
+    targets = (Target(name, tier, application) for (name, tier), application in product(places, applications))
+    return any(freeze_selects(freeze, target) and freeze_selects(other, target) for target in targets)
+
+
+def _calendars(app: Session, environments: Sequence[Environment]) -> Sequence[ReleaseCalendar]:
+    if app.namespace == app.root:
+        return list_all(app, ReleaseCalendar, app.root)
+    return calendars_of_stack(app, None, app.root, environments)
+
+
 def lift_freeze(app: Session, name: str, reason: str) -> tuple[Manifest, bool]:
     """Lift a freeze or, if it has an override, ask for that. Also returns False if somebody has done so already."""
     manifest = app.api.get(FREEZE_WINDOW, app.namespace, name)
@@ -79,11 +208,8 @@ def trains_frozen_by(app: Session, freeze: FreezeWindow) -> Iterator[str]:
     environments = [e for e in list_all(app, Environment, app.namespace) if e.spec.tier is Tier.PRODUCTION]
     stored = [*list_all(app, FreezeWindow, app.namespace), *objects_in_root(app, FreezeWindow, app.root)]
     freezes = list({freeze_key(each): each for each in (*stored, freeze)}.values())
-    calendars = calendars_of_stack(app, None, app.root, environments)
-    if app.namespace == app.root:
-        calendars = list(list_all(app, ReleaseCalendar, app.root))
     name = f"{freeze.metadata.namespace}/{freeze.metadata.name}"
-    for calendar in calendars:
+    for calendar in _calendars(app, environments):
         try:
             frozen = frozen_trains(calendar, freezes, app.now())
         except InvalidTime:

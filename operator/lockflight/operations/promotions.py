@@ -1,18 +1,21 @@
 """Creates and aborts promotions."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import chain
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
-from lockflight.api.kinds import PROMOTION
+from lockflight.api.kinds import PROMOTION, AnyObject
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.deployed import still_runs, why_deploy_again
 from lockflight.operations.errors import (
     AlreadyExistsError,
     CliError,
+    ForbiddenError,
 )
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
@@ -24,6 +27,7 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
+from lockflight.policy.environments.fates import Fate, Fates
 
 TRIES = 3
 """Number of attempts if others create promotions with the same name at the same time."""
@@ -33,9 +37,17 @@ DEPLOYED_AND_WAITING = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 
 def ensure_promotion(
-    app: Session, release_name: str, environment_name: str, change: str | None, action: Action
+    app: Session,
+    release_name: str,
+    environment_name: str,
+    change: str | None,
+    action: Action,
+    reason: str | None = None,
 ) -> tuple[Manifest, str]:
-    """Create the promotion if needed. Returns it with ``created`` or ``unchanged``. Raises CliError."""
+    """Create the promotion if needed. Returns it with ``created`` or ``unchanged``.
+
+    Raises CliError, also if the operator would certainly reject it.
+    """
     # Check that both exist, because otherwise the promotion would wait forever.
     release, environment = get(app, Release, release_name), get(app, Environment, environment_name)
     spec: dict[str, object] = {
@@ -43,28 +55,49 @@ def ensure_promotion(
         "environmentRef": {"name": environment_name},
         "action": action.value,
     }
-    if change:
-        namespace, _, name = change.rpartition("/")
-        spec["changeRequestRef"] = {"name": name, **({"namespace": namespace} if namespace else {})}
+    if reason := (reason or "").strip():
+        spec["reason"] = reason
     for _ in range(TRIES):
         peers = list_all(app, Promotion, app.namespace)
         existing = _existing_promotion(app, peers, release, environment, action)
         if isinstance(existing, Promotion):
             _check_same_change(existing, change)
             return app.api.get(PROMOTION, app.namespace, existing.metadata.name), "unchanged"
-        name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
-        try:
-            created = create(app, Promotion, name, spec)
-        except AlreadyExistsError:
-            continue
         if existing is not None:
             app.note(f"{release_name} already runs in {environment_name}, but {existing}")
-            if change is None and requires_change(environment):
-                _note_missing_change(app, release_name, environment_name)
+        named = Foresight(app, release_name, environment_name, action).check(change)
+        name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
+        try:
+            created = create(app, Promotion, name, spec | _change_reference(named))
+        except AlreadyExistsError:
+            continue
+        if action is Action.DEPLOY:
+            for setback in setbacks(app, release, environment_name, peers):
+                app.note(f"! {release_name} was in {environment_name} before. {setback.explain()}")
+        if existing is not None and change is None and requires_change(environment):
+            _note_missing_change(app, release_name, environment_name)
         return created, "created"
     subject = f"{release_name} to {environment_name}"
     msg = f"somebody else keeps creating promotions of {subject}: check {app.command('board')}, then try again"
     raise CliError(msg)
+
+
+def _change_reference(change: str | None) -> dict[str, object]:
+    namespace, _, name = (change or "").rpartition("/")
+    return {"changeRequestRef": {"name": name, **({"namespace": namespace} if namespace else {})}} if change else {}
+
+
+def setbacks(app: Session, release: Release, environment: str, promotions: Sequence[Promotion]) -> Sequence[Fate]:
+    """Each time that the release was rolled back or removed in the environment, the earliest first."""
+    name = release.metadata.name
+    if not any((p.spec.release_ref.name, p.spec.environment_ref.name) == (name, environment) for p in promotions):
+        return ()
+    objects: list[AnyObject] = [*promotions]
+    with suppress(ForbiddenError):
+        objects += list_all(app, Release, app.namespace)
+        objects += list_all(app, Environment, app.namespace)
+        objects += list_all(app, ChangeRequest, app.namespace)
+    return Fates(objects).setbacks(app.namespace, name, environment)
 
 
 def _note_missing_change(app: Session, release: str, environment: str) -> None:
@@ -87,12 +120,22 @@ def requires_change(environment: Environment) -> bool:
 
 
 def check_existing_promotion(
-    app: Session, release: Release, environment: Environment, action: Action, change: str
-) -> None:
-    """Raise CliError if the existing promotion runs under another change."""
+    app: Session, release: Release, environment: Environment, action: Action, change: str | None
+) -> Promotion | None:
+    """The promotion that does this already, or has done it. Raises CliError if it runs under another change."""
     existing = _existing_promotion(app, list_all(app, Promotion, app.namespace), release, environment, action)
-    if isinstance(existing, Promotion):
-        _check_same_change(existing, change)
+    if not isinstance(existing, Promotion):
+        return None
+    _check_same_change(existing, change)
+    return existing
+
+
+def change_of(promotion: Promotion) -> str | None:
+    """The change that a promotion names or has used. A bulk change is ``namespace/name``."""
+    ref = promotion.spec.change_request_ref
+    if ref is None:
+        return promotion.status.change
+    return f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name
 
 
 def _existing_promotion(
@@ -140,8 +183,7 @@ def _refuse_rollback_to_running(
 
 
 def _check_same_change(existing: Promotion, change: str | None) -> None:
-    ref = existing.spec.change_request_ref
-    current_change = (f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name) if ref else existing.status.change
+    current_change = change_of(existing)
     if change and change != current_change:
         if has_ended(existing):
             environment, release = existing.spec.environment_ref.name, existing.spec.release_ref.name
@@ -173,6 +215,7 @@ def numbered(base: str, taken_names: set[str]) -> str:
 
 def abort_promotion(app: Session, name: str) -> tuple[Manifest, str]:
     """Returns the promotion with ``aborted`` or ``unchanged``. Raises CliError if it has ended."""
+    get(app, Promotion, name)  # For a wrong name, this lists the similar ones.
     manifest = app.api.get(PROMOTION, app.namespace, name)
     if _still_open(app, manifest).spec.abort:
         return manifest, "unchanged"

@@ -11,6 +11,7 @@ from lockflight.api.common import ChangeType, Ref
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.errors import (
     AlreadyExistsError,
     CliError,
@@ -22,7 +23,7 @@ from lockflight.operations.objects import (
     invalid,
     list_all,
 )
-from lockflight.operations.promotions import TRIES, numbered, requires_change
+from lockflight.operations.promotions import TRIES, change_of, check_existing_promotion, numbered, requires_change
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.back_out import back_out_until
@@ -179,9 +180,9 @@ def ensure_change(app: Session, request: RollbackRequest) -> tuple[str | None, M
     if not requires_change(request.target):
         return None, None
     for _ in range(TRIES):
-        changes = list_all(app, ChangeRequest, app.namespace)
-        if (name := open_change(request, changes)) is not None:
+        if (name := usable_change(app, request)) is not None:
             return name, None
+        changes = list_all(app, ChangeRequest, app.namespace)
         taken_names = {c.metadata.name for c in changes} | {key[2] for key in app.unreadable}
         # If somebody else is raising the same change right now, theirs is used.
         with suppress(AlreadyExistsError):
@@ -189,6 +190,21 @@ def ensure_change(app: Session, request: RollbackRequest) -> tuple[str | None, M
             return created["metadata"]["name"], created
     msg = f"somebody else keeps creating changes for {request.release.metadata.name}"
     raise CliError(msg, advice="choose one with --change")
+
+
+def usable_change(app: Session, request: RollbackRequest) -> str | None:
+    """The change of the promotion that does this already, or else the open one under which it may start.
+
+    Raises CliError if there are several, or if no change would help, so that nobody is asked to approve one.
+    """
+    existing = check_existing_promotion(app, request.release, request.target, request.action, None)
+    if existing is not None and (name := change_of(existing)) is not None:
+        return name
+    foresight = Foresight(app, request.release.metadata.name, request.target.metadata.name, request.action)
+    prospect = foresight.prospect()
+    foresight.refuse(prospect.refusal)
+    changes = list_all(app, ChangeRequest, app.namespace)
+    return open_change(request, (each for each in changes if each.metadata.name not in prospect.spent))
 
 
 def open_change(request: RollbackRequest, changes: Iterable[ChangeRequest]) -> str | None:

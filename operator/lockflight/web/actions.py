@@ -7,9 +7,10 @@ from typing import Final, TypeVar
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType
+from lockflight.api.common import ChangeType, RiskLevel, RoleCount
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
+from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.stack_objects import StackObjects
@@ -17,6 +18,10 @@ from lockflight.insight.views.headline import role_name, verdict_headline
 from lockflight.operations.errors import InputError
 from lockflight.operations.objects import parse
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
+from lockflight.policy.changes.change import required_approvals
+from lockflight.policy.changes.override import freezes_to_override
+from lockflight.policy.changes.risk import failed_watch_in
+from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.gates.bypass import EMERGENCY_APPROVERS
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import HelmStatus, short_digest
@@ -136,10 +141,13 @@ def still_missing(
     if ran_before:
         outlook = replace(outlook, snapshot=_with_previous_revisions(outlook.snapshot, release))
     lines = list(_approvals(outlook.snapshot, new_change)) if new_change else []
+    # Only the operator compares a release with a pattern. What can be known without it has been checked.
+    unjudged = [] if outlook.by_operator(reasons.STANDARD_PATTERN) else [reasons.STANDARD_PATTERN]
+    unjudged += [reasons.CHANGE_CONTROL] if new_change else []
     skipped = []
     for named in outlook.verdicts(visit.now):
         verdict = named.verdict
-        if verdict.open or (lines and named.gate == reasons.CHANGE_CONTROL):
+        if verdict.open or named.gate in unjudged:
             continue
         if any(each.who == EMERGENCY_APPROVERS for each in verdict.waiting_for):
             skipped.append(named.gate)
@@ -169,14 +177,32 @@ def _with_previous_revisions(snapshot: Snapshot, release: Release) -> Snapshot:
 
 def _approvals(snapshot: Snapshot, change: ChangeRequest) -> Iterator[Line]:
     """By the rules, because the gate knows nothing about a change that the operator has not assessed."""
-    control = snapshot.effective.spec.change_control if snapshot.effective else None
-    if control is None:
+    effective, release = snapshot.effective, snapshot.release
+    control = effective.spec.change_control if effective else None
+    if effective is None or release is None or control is None:
         return
-    rule = control.emergency if change.spec.type is ChangeType.EMERGENCY else control.normal
-    if rule is not None:
-        people = " and ".join(f"{need.count} {role_name(need.role)}" for need in rule.approvals)
-        more = " If its risk is high, it needs more." if rule is control.normal and rule.high_risk else ""
-        yield Line(f"Approval of the change by {people}", detail=f"You cannot approve it yourself.{more}")
+    is_deployment = snapshot.promotion.spec.action is PromotionAction.DEPLOY
+    is_high = is_deployment and (bool(release.spec.irreversible()) or failed_watch_in(effective.name, release))
+    freezes, calendars = freezes_to_override(change, snapshot.freezes), [snapshot.calendar] if snapshot.calendar else []
+    needs = required_approvals(
+        change, {effective.name: effective}, RiskLevel.HIGH if is_high else RiskLevel.LOW, freezes, calendars
+    )
+    if not needs:
+        return
+    detail = "You cannot approve it yourself."
+    if change.spec.type is ChangeType.NORMAL and control.normal and control.normal.high_risk:
+        more = f" If its risk is high, it needs {_people(normal_change_approvals(control.normal, RiskLevel.HIGH))}."
+        detail += " Its risk is high." if is_high else more
+    yield Line(f"Approval of the change by {_people(needs)}", detail=detail)
+
+
+def _people(needs: Sequence[RoleCount]) -> str:
+    return " and ".join(f"{need.count} {role_name(need.role)}" for need in needs)
+
+
+def sentence(text: str) -> str:
+    """A message as a sentence of its own."""
+    return f"{text[:1].upper()}{text[1:]}."
 
 
 def other_releases(visit: Visit, releases: Sequence[Release], parameter: str) -> list[Line]:

@@ -111,6 +111,12 @@ class Form:
     """Whether ``happens`` depends on the values, so that there is a button to update it."""
     is_dangerous: bool = False
     command: str = ""
+    warnings: Sequence[Line] = ()
+    """What the person has to know before reading on."""
+    variants: Sequence[Line] = ()
+    """The types of change to choose from, which have other fields. The chosen one has no link."""
+    leave: str = "Cancel"
+    """The label of the link that leaves the form."""
 
 
 async def respond(visit: Visit, build: Callable[[Visit, Values], Awaitable[Form]]) -> web.Response:

@@ -3,11 +3,14 @@
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
+from textwrap import shorten
 from typing import Final, Literal
 
 from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
@@ -15,10 +18,14 @@ from lockflight.api.kinds import CHANGE_REQUEST, FREEZE_WINDOW, PROMOTION, RELEA
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.board import ordered
+from lockflight.insight.views.headline import change_waited_for
+from lockflight.operations.changes import REQUESTER, why_not_answerable, why_not_cancelable, why_not_editable
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.promotion.canaries.requests import paused_canaries
-from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES
+from lockflight.policy.terms.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES
 from lockflight.policy.terms.versions import version_order
+from lockflight.ports.errors import RefusedError
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
@@ -30,6 +37,22 @@ _RAISE: Final = ("create", CHANGE_REQUEST.plural)
 _INCOMPLETE: Final = frozenset(
     {reasons.NOT_SUBMITTED, reasons.ASSESSMENT_MISSING, reasons.SECURITY_IMPACT_MISSING, reasons.NO_ROLLBACK_PLAN}
 )
+_TO_CORRECT: Final = frozenset(
+    {
+        reasons.PATTERN_EXCEEDED,
+        reasons.NO_RUNNING_RELEASE,
+        reasons.STANDARD_CHANGE_MISSING,
+        reasons.STANDARD_CHANGE_EXPIRED,
+        reasons.STANDARD_CHANGE_SUSPENDED,
+        reasons.CATALOG_APPROVALS_MISSING,
+        reasons.CATALOG_REJECTED,
+        reasons.FIRST_DEPLOYMENT,
+        reasons.NOT_FIRST_DEPLOYMENT,
+        reasons.NO_ROLLBACK_TARGET,
+        reasons.IRREVERSIBLE,
+    }
+)
+"""Reasons of gates that an edit of the change opens: another type, or another rollback plan."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +151,10 @@ class StackOffers:
             return [Offer(f"Raise a change for {version}", link, "primary")]
         if existing.spec.action is Action.DEPLOY and lacking & _INCOMPLETE:
             return [Offer(f"Submit the change for {version}", link, "primary")]
+        change = change_waited_for(existing, self._objects.all(ChangeRequest, (self._stack,)))
+        if change is not None and lacking & _TO_CORRECT and why_not_editable(change) is None:
+            link = self._visit.link("edit", self._stack, change.metadata.name)
+            return [Offer(f"Edit the change for {version}", link, "primary")]
         return []
 
     def _resume_canaries(self, promotion: Promotion) -> list[Offer]:
@@ -204,6 +231,32 @@ class StackOffers:
         for promotion in filter(_is_open, self._objects.all(Promotion, (self._stack,))):
             promotions[promotion.spec.environment_ref.name].append(promotion)
         return promotions
+
+
+async def for_change(visit: Visit, change: ChangeRequest) -> list[Offer]:
+    """For a change: answer its deferral, edit it, and cancel it. Raises PortError."""
+    stack, name = change.metadata.namespace, change.metadata.name
+    wanted = (Right("patch", CHANGE_REQUEST.plural, stack, name), Right("submit", APPROVAL_ROLES, stack, REQUESTER))
+    verbs, offers = {right.verb for right in await visit.person.may_each(wanted)}, list[Offer]()
+    if "submit" in verbs and why_not_answerable(change) is None:
+        is_open = any(not deferral.answers for deferral in standing_deferrals(change))
+        offers.append(Offer("Answer the deferral", visit.link("answer", stack, name), "primary" if is_open else ""))
+    if "patch" in verbs and why_not_editable(change) is None:
+        offers.append(Offer("Edit", visit.link("edit", stack, name)))
+    if "patch" in verbs and why_not_cancelable(change) is None and change.spec.unauthorized is None:
+        offers.append(Offer("Cancel the change", visit.link("cancel", stack, name)))
+    return offers
+
+
+async def for_obstacles(visit: Visit, change: ChangeRequest) -> list[Offer]:
+    """For the freezes that hold an emergency: lift them. Raises PortError."""
+    names = dict.fromkeys((f.namespace, f.name) for gate in change.status.obstacles for f in gate.freezes if f.liftable)
+    offers: list[Offer] = []
+    for namespace, name in names:
+        with suppress(RefusedError):
+            freeze = await visit.person.get(FreezeWindow, namespace, name)
+            offers += await for_freeze(visit, freeze) if freeze is not None else ()
+    return [Offer(f"Lift the freeze “{shorten(each.about, 60, placeholder=' …')}”", each.link) for each in offers]
 
 
 async def for_freeze(visit: Visit, freeze: FreezeWindow) -> list[Offer]:

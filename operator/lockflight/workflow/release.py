@@ -1,6 +1,6 @@
 """Reconcile a Release: pin its charts, record which environments it passed, and create automatic promotions."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from itertools import chain
 from typing import Final
@@ -11,7 +11,15 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, Reason, Tier, condition, find, merge
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
-from lockflight.api.release import Obstacle, Release, ReleaseStatus, ReleaseType, ResolvedComponent
+from lockflight.api.release import (
+    MAX_BULK_CHANGES,
+    BulkChangeUse,
+    Obstacle,
+    Release,
+    ReleaseStatus,
+    ReleaseType,
+    ResolvedComponent,
+)
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.decisions import pattern_approvals
@@ -30,6 +38,7 @@ from lockflight.policy.changes.automatic import (
     environments_to_draft_for,
     promotion_name,
 )
+from lockflight.policy.changes.bulk import part_for_stack
 from lockflight.policy.changes.hotfix import back_merge, back_merged_condition
 from lockflight.policy.changes.standard import check_pattern
 from lockflight.policy.promotion.dead_ends import Way, find_dead_end
@@ -191,6 +200,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
         train=", ".join(dict.fromkeys(row.name for row in trains)) or None,
         in_use=in_use,
         legacy_evidence=legacy_evidence(release, promotions),
+        bulk_changes=tuple(_open_bulk_changes(deps, release))[:MAX_BULK_CHANGES] or None,
     )
     kept = kept_contributions(deps, release.with_fields(status=status), effective_environments.values(), runs=running)
     status = status.with_fields(contributions=kept)
@@ -204,6 +214,17 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     # Last, because it may need the archive, for which nothing else waits.
     await _record_failures(deps, written)
     return min((t for t in times if t is not None), default=None)
+
+
+def _open_bulk_changes(deps: Deps, release: Release) -> Iterator[BulkChangeUse]:
+    stack, root = release.metadata.namespace, deps.options.root_namespace
+    for listed in deps.store.by_index(ChangeRequest, Index.BULK_CHANGES_FOR, root, f"{stack}/{release.metadata.name}"):
+        # Read it by name, too: the index alone does not track its status.
+        change = part_for_stack(deps.store.get(ChangeRequest, root, listed.metadata.name) or listed, stack)
+        if change is not None and not (change.status.phase and change.status.phase.ended):
+            finished = {use.environment for use in change.status.used_by if use.finished}
+            used_in = tuple(name for name in change.spec.environments if name in finished)
+            yield BulkChangeUse(name=change.metadata.name, environments=change.spec.environments, used_in=used_in)
 
 
 async def _with_recorded_failures(deps: Deps, release: Release) -> ReleaseStatus:

@@ -2,7 +2,9 @@
 
 import pytest
 
-from tests.unit.cli.fakes import STACK, FakeApi, change, data, environment, release, run
+from lockflight.api.standardchange import StandardChange
+from lockflight.policy.approvals.decisions import spec_digest
+from tests.unit.cli.fakes import STACK, FakeApi, change, data, environment, obj, release, run
 
 CONTROL = {"changeControl": {"normal": {"approvals": [{"role": "cab"}]}}}
 
@@ -54,10 +56,25 @@ def test_the_rollback_of_a_first_deployment_is_to_uninstall() -> None:
 
 
 def test_a_standard_change_refers_to_its_catalog_entry() -> None:
-    api = Assessing(release("2.4.1"), environment("production", "Production", "2.4.0", **CONTROL))
+    covers = {"applications": ["payments"], "environments": ["production"], "kinds": ["Deployment"]}
+    pattern = obj("StandardChange", "patch-upgrade", {"title": "Patch", "pattern": covers, "validUntil": "2099-01-01"})
+    digest = spec_digest(StandardChange.model_validate(pattern))
+    approval = {"role": "cab", "decision": "Approved", "by": "bob", "generation": 1, "planDigest": digest}
+    control = CONTROL["changeControl"] | {"standard": {"catalog": [{"role": "cab"}]}}
+    api = Assessing(release("2.4.1"), environment("production", "Production", "2.4.0", changeControl=control), pattern)
     args = ("--release", "payments-2.4.1", "--env", "production", "--standard", "patch-upgrade")
+    assert (run(api, "change", "new", *args).exit_code, api.writes) == (1, [])
+    api.put(pattern | {"status": {"approvals": [approval]}})
     found = data(run(api, "change", "new", *args, "-o", "json"))
     assert (found["spec"]["type"], found["spec"]["standardChangeRef"]) == ("Standard", {"name": "patch-upgrade"})
+
+
+def test_the_author_writes_the_rollback_plan_of_a_release() -> None:
+    api = Assessing(release("2.4.0"), environment("production", "Production", "2.3.0", **CONTROL))
+    args = ("change", "new", "--release", "payments-2.4.0", "--env", "production", "--strategy", "Restore")
+    assert "at least one step" in run(api, *args).stderr
+    plan = data(run(api, *args, "--step", "Call", "-o", "json"))["spec"]["rollbackPlan"]
+    assert plan == {"strategy": "Restore", "steps": ["Call"]}
 
 
 def test_wait_ends_when_the_change_is_authorized() -> None:

@@ -287,7 +287,7 @@ async def test_a_rollback_needs_its_own_change_once_the_time_for_backing_out_is_
     api.put(change("payments", "chg-1031", "payments-2.3.1", "Done", schedule=schedule,
                    status={"phase": "Review", "usedBy": [use]}))  # fmt: skip
     text = (await show(await opened("jo"), ROLLBACK)).text
-    assert ("It runs under change chg-1031" in text, "Why is it rolled back?" in text) == (is_covered, not is_covered)
+    assert ("It runs under change chg-1031" in text, "What could go wrong" in text) == (is_covered, not is_covered)
 
 
 async def test_a_freeze_for_later_is_declared_only_after_its_preview(api: KubeApi, opened: Open) -> None:

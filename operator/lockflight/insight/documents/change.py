@@ -224,7 +224,7 @@ def _fields(change: ChangeRequest) -> tuple[Block, ...]:
 
 
 def _submissions(change: ChangeRequest) -> Block | None:
-    rows = [("yes", s.role, s.by, s.comment) for s in change.status.submissions]
+    rows = [("as an answer" if s.answers else "yes", s.role, s.by, s.comment) for s in change.status.submissions]
     return table(("Submitted", "Role", "By", "Comment"), rows, "") if rows else None
 
 

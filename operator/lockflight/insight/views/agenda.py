@@ -15,6 +15,7 @@ from lockflight.insight.views.brief import history_beside_topics
 from lockflight.insight.views.change import conflicts, coverage_rows, dump_history, freezes, schedule_of, subject
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.approvals.failures import describe_replacements
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.removals import LOSSES, data_losses, describe_removals
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
@@ -241,12 +242,7 @@ def topics_of(change: ChangeRequest) -> tuple[str, ...]:
         topics.append("its plan changed after an approval")
     if status.not_passed:
         topics.append(f"has not passed {status.not_passed}")
-    latest = {(entry.on_behalf_of or entry.by, entry.role): entry for entry in status.approvals}
-    topics += [
-        f"deferred by {name}: {e.comment or 'no reason given'}"
-        for (name, _), e in latest.items()
-        if e.choice == "Deferred"
-    ]
+    topics += map(str, standing_deferrals(change))
     if spec.accept_drift:
         topics.append("overwrites a change by hand")
     if status.replaced_failures:

@@ -23,6 +23,7 @@ from lockflight.policy.approvals.coverage import describe_comparison, describe_v
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.approvals.required import is_among
+from lockflight.policy.changes.answers import answers_to
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.past import decision_events, in_order
@@ -489,13 +490,14 @@ def approvals_title(change: ChangeRequest) -> str:
 def approvals(change_diff: ChangeDiff) -> Iterator[str]:
     """Each decision so far, then why some do not count."""
     change = change_diff.change
-    for approval, word in zip(change.status.approvals, decision_words(change), strict=True):
+    for index, (approval, word) in enumerate(zip(change.status.approvals, decision_words(change), strict=True)):
         on_behalf_text = f" for {approval.on_behalf_of}" if approval.on_behalf_of else ""
         condition = f', under the condition "{text}"' if (text := condition_of(approval)) else ""
         comment = f": {remark}" if (remark := remark_of(approval)) else ""
         source = relayed_from(change, approval)
         who = f"{approval.on_behalf_of}, {source}" if source else f"{approval.by or '?'}{on_behalf_text}"
         yield f"{approval.role}: {describe_decision(word, who)}{condition}{comment}"
+        yield from (f"Answered by {answer.by}: {answer.comment}" for answer in answers_to(change, index))
     if change.status.required_approvals or change.status.uncounted_approvals:
         yield from (f"does not count: {each.message}" for each in change.status.uncounted_approvals or ())
         return

@@ -22,6 +22,7 @@ from lockflight.insight.views.minutes import minutes_document
 from lockflight.operations.agenda import read_agenda, read_histories
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.times import InvalidTime, read_day
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve
 from lockflight.policy.terms.rights import APPROVE
@@ -149,9 +150,10 @@ def _decided_on(visit: Visit, change: ChangeRequest, day: date) -> bool:
 
 
 def _is_done(visit: Visit, item: Item, day: date) -> bool:
-    """Whether nothing is left for the person at this meeting. What they deferred comes back at the next one."""
+    """Whether nothing is left for the person at this meeting. A deferral lasts until its answer or the next one."""
     if item.own is not None and item.own.choice == DEFERRED:
-        return _decided_on(visit, item.change, day)
+        is_answered = any(each.answers for each in standing_deferrals(item.change) if each.entry == item.own)
+        return _decided_on(visit, item.change, day) and not is_answered
     return item.own is not None and not item.roles
 
 

@@ -24,7 +24,7 @@ from lockflight.policy.approvals.required import barred_from_reviewing
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_confirm, roles_required
 from lockflight.policy.terms.commands import review_command
-from lockflight.web import decisions
+from lockflight.web import decisions, offers
 from lockflight.web.decisions import Unsent
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
@@ -82,6 +82,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         drift=drift_of_record(change, environment) if environment else None,
         drift_lines=drift_lines,
         accepts_drift=await _may_accept_drift(visit, material),
+        offers=await offers.for_change(visit, change),
+        lifts=await offers.for_obstacles(visit, change),
         refused=refused,
         unsent=unsent or Unsent(),
         done=visit.request.query.get("done", ""),

@@ -18,10 +18,13 @@ from lockflight.api.release import Release
 from lockflight.insight.views.headline import role_name
 from lockflight.insight.views.wording import at
 from lockflight.operations import freezes
-from lockflight.operations.errors import AlreadyExistsError
+from lockflight.operations.errors import AlreadyExistsError, InputError
 from lockflight.operations.objects import create, get
+from lockflight.operations.promotions import numbered
+from lockflight.operations.stacks import readable_objects
+from lockflight.policy.calendar.freezes import ActiveFreeze
 from lockflight.policy.calendar.held_releases import held_releases
-from lockflight.policy.calendar.windows import Target, freeze_selects
+from lockflight.policy.calendar.windows import FOREVER, Target, freeze_selects
 from lockflight.web import actions, forms, offers
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, FieldError, Form, Line, Values
@@ -30,6 +33,7 @@ from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
 _MAX_NAMED: Final = 20
+_MAX_REASON: Final = 1024
 _TYPING_TIME: Final = timedelta(minutes=10)
 """A start that is no longer ago than this means now."""
 _TIERS: Final = tuple(
@@ -61,21 +65,28 @@ async def _declare_form(visit: Visit, values: Values) -> Form:
 
     def write(app: PageSession, values: Values) -> str:
         spec = _spec(visit, values, values.get("reason"))
-        # The name is the same if the form is sent again, also to another replica.
-        with suppress(AlreadyExistsError):
-            create(app, FreezeWindow, f"freeze-{values.id[:10]}", spec.dump())
+        if freezes.same_freeze(app, spec) is None:
+            # The name is the same if the form is sent twice at once, also from two tabs or to two replicas.
+            name = forms.fingerprint([values.all(field.name) for field in form.fields])[:10]
+            with suppress(AlreadyExistsError):
+                create(app, FreezeWindow, numbered(f"freeze-{name}", _over(app)), spec.dump())
         return visit.link("calendar", month=spec.start[:7], sent="frozen")
 
     def prepare(app: PageSession) -> Action:
         try:
-            spec = _spec(visit, values, actions.PLACEHOLDER)
+            spec = _spec(visit, values, values.get("reason")[:_MAX_REASON] or actions.PLACEHOLDER)
         except FieldError as error:
             unknown = [Line("That depends on the values above.")]
             return Action(replace(form, errors={error.field: str(error)}, happens=unknown), write)
+        if (twin := freezes.same_freeze(app, spec)) is not None:
+            back = Line("Calendar", visit.link("calendar", month=spec.start[:7]))
+            return Action(
+                Form(title=form.title, back=back, refusal=f"this freeze exists already: {twin.metadata.name}")
+            )
         freeze = FreezeWindow(metadata=Meta(name="planned", namespace=namespace), spec=spec)
-        trains = freezes.trains_frozen_by(app, freeze)
+        trains = [Line(text) for text in freezes.trains_frozen_by(app, freeze)]
         return Action(
-            replace(form, command=_command(app, values, spec), missing=[Line(text) for text in trains]), write
+            replace(form, command=_command(app, values, spec), missing=trains, basis=sorted(_over(app))), write
         )
 
     form = await actions.action_form(visit, values, namespace, form.title, form.back, prepare)
@@ -85,7 +96,22 @@ async def _declare_form(visit: Visit, values: Values) -> Form:
     happens = list(_effects(visit, values, objects, stacks, freeze))
     if not await offers.for_freeze(visit, freeze):
         happens.append(Line("You cannot lift it yourself.", detail="Approvers and governors can."))
-    return replace(form, happens=happens, basis=[(line.text, line.detail) for line in happens])
+    scope = "what you can see" if namespace == root else namespace
+    problems = list(
+        freezes.unmatched(freeze.spec, tuple(objects.all(Environment, stacks)), objects.all(Release, stacks), scope)
+    )
+    if (wanted := values.get("stack")) and wanted != namespace:
+        choices = ", ".join(name for name in namespaces if name != root) or "none"
+        problems.insert(0, f"you can freeze no stack {wanted}, only {choices}")
+    warnings = [Line(actions.sentence(problem)) for problem in problems]
+    basis = [form.basis, [(line.text, line.detail) for line in (*warnings, *happens)]]
+    return replace(form, warnings=warnings, happens=happens, basis=basis)
+
+
+def _over(app: PageSession) -> set[str]:
+    """The names of the freezes that are lifted or have ended. A form from before that must not bring one back."""
+    found = readable_objects(app, FreezeWindow, app.namespace)
+    return {each.metadata.name for each in found if each.spec.lift or each.status.phase is FreezePhase.ENDED}
 
 
 def _fields(visit: Visit, namespaces: Sequence[str]) -> list[Field]:
@@ -94,6 +120,8 @@ def _fields(visit: Visit, namespaces: Sequence[str]) -> list[Field]:
         Field("reason", "Reason", "textarea", required=True, help="Shown on every promotion that it blocks."),
         Field("stack", "Stack", "select", required=True, default=namespaces[0], choices=stacks),
         Field("tiers", "Tiers", "checkboxes", required=True, default=Tier.PRODUCTION.value, choices=_TIERS),
+        Field("environments", "Only these environments", help="Names, with commas. Empty: all in those tiers."),
+        Field("applications", "Only these applications", help="Names, with commas. Empty: all."),
         Field("start", "Start", "datetime-local", help=f"In {visit.zone.key}. Empty: now."),
         Field("end", "End", "datetime-local", help=f"In {visit.zone.key}. Empty: until it is lifted."),
         Field("exempt", "Let these pass", "checkboxes", choices=_EXEMPT),
@@ -113,27 +141,46 @@ def _spec(visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
         raise FieldError("tiers", "choose at least one")
     first, last = (freezes.wall_clock(time.astimezone(visit.zone)) if time else None for time in (start, end))
     exempt = [kind for kind, _ in _EXEMPT if kind in values.all("exempt")]
-    return freezes.freeze_spec(reason, visit.zone.key, str(first), last, tiers=tiers, exempt=exempt)
+    names = {field: _names(values, field) for field in ("environments", "applications")}
+    try:
+        return freezes.freeze_spec(
+            reason,
+            visit.zone.key,
+            str(first),
+            last,
+            tiers=tiers,
+            exempt=exempt,
+            environments=names["environments"],
+            applications=names["applications"],
+        )
+    except InputError as error:
+        raise FieldError(error.field.partition(".")[0], error.message.partition(": ")[2]) from error
+
+
+def _names(values: Values, field: str) -> list[str]:
+    return list(dict.fromkeys(values.get(field).replace(",", " ").split()))
 
 
 def _effects(
     visit: Visit, values: Values, objects: ReadableObjects, stacks: Sequence[str], freeze: FreezeWindow
 ) -> Iterator[Line]:
     tiers = {(e.metadata.namespace, e.metadata.name): e.spec.tier for e in objects.all(Environment, stacks)}
-    frozen = [f"{s}/{name}" for (s, name), tier in tiers.items() if freeze_selects(freeze, Target(name, tier, ""))]
+    only = freeze.spec.applications
+    targets = {f"{stack}/{name}": Target(name, tier, only[0] if only else "") for (stack, name), tier in tiers.items()}
+    frozen = [place for place, target in targets.items() if freeze_selects(freeze, target)]
     start, end = actions.instant_of(visit, values, "start"), actions.instant_of(visit, values, "end")
     period = f"From {_time(visit, start, 'now')} until {_time(visit, end, 'it is lifted')}"
     scope = "all stacks" if freeze.metadata.namespace == visit.site.root else freeze.metadata.namespace
     names = ", ".join(label for tier, label in _TIERS if tier in values.all("tiers", Tier.PRODUCTION.value))
-    yield Line(
-        f"{period}, nothing starts in {names} of {scope}.", detail=_named(frozen) or "There is no such environment."
-    )
+    nothing = f"nothing of {', '.join(only)}" if only else "nothing"
+    detail = _named(frozen) or "There is no such environment."
+    yield Line(f"{period}, {nothing} starts in {names} of {scope}.", detail=detail)
     applications = {(r.metadata.namespace, r.metadata.name): r.spec.application for r in objects.all(Release, stacks)}
     changes = objects.all(ChangeRequest, (*stacks, visit.site.root))
     held = held_releases(freeze, changes, objects.all(Promotion, stacks), tiers, applications)
     if held:
-        count = f"{len(held)} release{'s' * (len(held) > 1)}"
-        yield Line(f"It holds {count}{', unless deployed before' * bool(start)}.", detail=_named(held))
+        count = f"{len(held)} release{'s' if len(held) > 1 else ''}"
+        yield Line(f"It holds {count}{', unless deployed before' if start else ''}.", detail=_named(held))
     else:
         yield Line("It holds nothing that is waiting or planned now.")
     exempt = [label.lower() for kind, label in _EXEMPT if kind in values.all("exempt")]
@@ -153,6 +200,8 @@ def _named(names: Sequence[str]) -> str:
 def _command(app: PageSession, values: Values, spec: FreezeWindowSpec) -> str:
     """There is none for a freeze that begins later."""
     options = [f"--tier {tier.value}" for tier in spec.environments.tiers] if spec.environments else []
+    options += [f"--env {name}" for name in _names(values, "environments")]
+    options += [f"--application {name}" for name in spec.applications]
     options += [f"--exempt {kind.value}" for kind in spec.exempt.change_types] if spec.exempt else []
     options += [f"--end {spec.end} --time-zone {spec.time_zone}"] if spec.end else []
     return "" if values.get("start") else " ".join([app.command("freeze now --reason WHY"), *options])
@@ -184,12 +233,14 @@ async def _lift_form(visit: Visit, values: Values) -> Form:
             happens.append(
                 Line("These promotions start as soon as their other gates are open.", detail=_named(affected))
             )
+        others = [_still_covers(visit, other) for other in freezes.still_covering(app, freeze)]
         needs = override.approvals if override else ()
         form = Form(
             title=f"Lift the freeze “{shorten(freeze.spec.reason, 80, placeholder=' …')}”",
             back=back,
             button="Lift the freeze",
             fields=fields,
+            warnings=others,
             happens=happens,
             missing=[
                 Line(
@@ -198,10 +249,19 @@ async def _lift_form(visit: Visit, values: Values) -> Form:
                 )
                 for need in needs
             ],
-            basis=[freeze.metadata.uid, freeze.metadata.generation, affected],
+            basis=[freeze.metadata.uid, freeze.metadata.generation, affected, [line.text for line in others]],
             is_dangerous=True,
             command=app.command(f"freeze lift {name} --reason WHY"),
         )
         return Action(form, write, {"lift": "reason"})
 
     return await actions.action_form(visit, values, namespace, title, back, prepare)
+
+
+def _still_covers(visit: Visit, other: ActiveFreeze) -> Line:
+    meta, end = other.freeze.metadata, None if other.span.end == FOREVER else other.span.end
+    return Line(
+        f"Freeze {meta.namespace}/{meta.name} still covers the same, until {_time(visit, end, 'it is lifted')}.",
+        visit.link("calendar", month=f"{max(other.span.start, visit.now).astimezone(visit.zone):%Y-%m}"),
+        other.freeze.spec.reason,
+    )

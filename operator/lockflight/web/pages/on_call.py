@@ -7,7 +7,7 @@ from typing import Final
 from aiohttp import web
 
 from lockflight.api.change_records import Incident, IncidentSeverity
-from lockflight.api.changerequest import ChangeRequest, Strategy
+from lockflight.api.changerequest import Strategy
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action as PromotionAction
@@ -20,7 +20,7 @@ from lockflight.operations.stacks import read_stack
 from lockflight.policy.calendar.freezes import freezes_for_target
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.terms.versions import version_order
-from lockflight.web import actions, forms
+from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
 from lockflight.web.forms import Field, FieldError, Form, Line, Values
 from lockflight.web.pages.promote import ROLLBACK_FIELDS, rollback_plan
@@ -28,10 +28,8 @@ from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
 _MAX_OTHERS: Final = 5
-_CHANGE_FIELDS: Final = (
-    Field("reason", "Why is it rolled back?", "textarea", required=True),
-    Field("assessment", "What could go wrong, and how did you check?", "textarea", required=True),
-)
+_REASON: Final = Field("reason", "Why is it rolled back?", "textarea", help="The audit trail keeps it.")
+_CHANGE_FIELDS: Final = (replace(_REASON, required=True), change_fields.ASSESSMENT)
 
 
 async def roll_back(visit: Visit) -> web.Response:
@@ -59,13 +57,13 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
         change = rollbacks.covering_change(app, target, running, release, before)
         is_direct = before is not None or change is not None
         if change is None and requires_change(target):
-            change = rollbacks.open_change(request, objects.store.list(ChangeRequest, stack))
-        fields = _CHANGE_FIELDS if change is None and requires_change(target) else ()
+            change = rollbacks.usable_change(app, request)
+        fields = _CHANGE_FIELDS if change is None and requires_change(target) else (_REASON,)
 
         def write(app: PageSession, values: Values) -> str:
             stated = replace(request, reason=values.get("reason"), assessment=values.get("assessment"))
             name = change or rollbacks.ensure_change(app, stated)[0]
-            promotion, _ = ensure_promotion(app, release.metadata.name, environment, name, PromotionAction.ROLLBACK)
+            promotion, _ = ensure_promotion(app, release.metadata.name, environment, name, stated.action, stated.reason)
             return str(promotion["metadata"]["name"])
 
         promotion = write(app, actions.placeholders(fields))
@@ -73,12 +71,14 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
             return Action(_under_way(visit, title, stack, promotion))
         happens = [_replaces(release, running, environment)]
         if change is not None:
-            happens.append(Line(f"It runs under change {change}.", visit.link("changes", stack, change)))
+            namespace, _, name = change.rpartition("/")
+            happens.append(Line(f"It runs under change {change}.", visit.link("changes", namespace or stack, name)))
         happens += [
             Line(f"Change {write.name} is raised, and its approvers are asked.")
             for write in app.api.writes
             if write.kind is CHANGE_REQUEST
         ]
+        to = "" if before else f" --to {release.metadata.name}"
         form = Form(
             title=title,
             back=back,
@@ -89,9 +89,7 @@ async def _rollback_form(visit: Visit, values: Values) -> Form:
             others=actions.other_releases(visit, others, "to"),
             basis=[change, actions.basis_of(app, release, target)],
             is_dangerous=True,
-            command=app.command(
-                f"rollback {application} --env {environment}" + f" --to {release.metadata.name}" * (not before)
-            ),
+            command=app.command(f"rollback {application} --env {environment}{to} --reason WHY"),
         )
         return Action(
             form,
@@ -132,9 +130,11 @@ async def _emergency_form(visit: Visit, values: Values) -> Form:
                 plan or rollback_plan(values) or {},
                 values.get("reason") or None,
                 freezes=values.all("freezes"),
+                name=emergencies.free_change_name(app, values.get("incident"), release.metadata.name, environment),
             )
             change, _ = emergencies.ensure_emergency_change(app, request)
-            promotion, _ = ensure_promotion(app, release.metadata.name, environment, change["metadata"]["name"], action)
+            name, reason = change["metadata"]["name"], None if fix else request.reason
+            promotion, _ = ensure_promotion(app, release.metadata.name, environment, name, action, reason)
             return str(promotion["metadata"]["name"])
 
         promotion = write(app, actions.placeholders(fields))

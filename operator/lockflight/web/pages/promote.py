@@ -1,75 +1,53 @@
 """The form that promotes a release, and raises or completes the change that this needs."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any, Final
 
 from aiohttp import web
 
-from lockflight.api.changerequest import ChangeRequest, Strategy
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
 from lockflight.api.promotion import Action as PromotionAction
+from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.standardchange import StandardChange
-from lockflight.insight.stack_objects import StackObjects
 from lockflight.operations import changes
-from lockflight.operations.objects import create, edit, get, signed_entry
-from lockflight.operations.promotions import ensure_promotion
+from lockflight.operations.dead_ends import Foresight, Prospect
+from lockflight.operations.objects import create, edit, get
+from lockflight.operations.promotions import ensure_promotion, setbacks
 from lockflight.operations.stacks import read_stack
+from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.lifecycle import missing_statements
-from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.rights import APPROVAL_ROLES
-from lockflight.web import actions, forms
+from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
-from lockflight.web.forms import Field, FieldError, Form, Line, Values
+from lockflight.web.change_fields import rollback_plan as rollback_plan
+from lockflight.web.forms import Field, Form, Line, Values
 from lockflight.web.person import Right
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
-_REQUESTER: Final = "requester"
 _SUBMISSIONS: Final = "status.submissions"
-_PATHS: Final = {
-    "risk.assessment": "assessment",
-    "impact.security": "security",
-    "impact.customers": "customers",
-    "rollbackPlan": "steps",
-    "schedule.start": "start",
-    "schedule": "end",
-}
-_ASSESSMENT: Final = Field("assessment", "What could go wrong, and how did you check?", "textarea", required=True)
-_SECURITY: Final = Field("security", "Impact on security", required=True, help="Write “none” if there is none.")
-ROLLBACK_FIELDS: Final = (
-    Field(
-        "strategy",
-        "How would it be undone?",
-        "radio",
-        required=True,
-        default=Strategy.MANUAL.value,
-        choices=(
-            (Strategy.MANUAL.value, "By hand"),
-            (Strategy.RESTORE.value, "From a backup"),
-            (Strategy.ROLL_FORWARD.value, "With a newer release"),
-        ),
-        help="Helm cannot roll this release back.",
-    ),
-    Field("steps", "Steps to undo it", "textarea", required=True, help="One on each line.", max_length=8192),
-)
+ROLLBACK_FIELDS: Final = change_fields.rollback(None, None)
+"""For a release that Helm cannot roll back."""
 
 
 async def promote(visit: Visit) -> web.Response:
-    """``/promote/{stack}/{environment}/{name}``."""
+    """``/promote/{stack}/{environment}/{name}``. ``standard`` names the pattern for a new change."""
     return await forms.respond(visit, _form)
 
 
 async def _form(visit: Visit, values: Values) -> Form:
     stack, environment, name = (visit.request.match_info[part] for part in ("stack", "environment", "name"))
-    wanted = (Right("create", CHANGE_REQUEST.plural, stack), Right("submit", APPROVAL_ROLES, stack, _REQUESTER))
+    wanted = (Right("create", CHANGE_REQUEST.plural, stack), Right("submit", APPROVAL_ROLES, stack, changes.REQUESTER))
     verbs = {right.verb for right in await visit.person.may_each(wanted)}
 
     def prepare(app: PageSession) -> Action:
-        release, target = get(app, Release, name), get(app, Environment, environment)
-        return _Promoting(visit, release, target, read_stack(app, app.root), verbs).action(app)
+        return _Promoting(visit, app, get(app, Release, name), get(app, Environment, environment), verbs).action(app)
 
     back = Line(name, visit.link("releases", stack, name))
     return await actions.action_form(visit, values, stack, f"Promote {name} to {environment}", back, prepare)
@@ -78,60 +56,125 @@ async def _form(visit: Visit, values: Values) -> Form:
 class _Promoting:
     """A release on its way to an environment, and what its change still needs from the person."""
 
-    def __init__(
-        self, visit: Visit, release: Release, target: Environment, objects: StackObjects, verbs: set[str]
-    ) -> None:
-        self._visit, self._release, self._target, self._objects = visit, release, target, objects
+    def __init__(self, visit: Visit, app: PageSession, release: Release, target: Environment, verbs: set[str]) -> None:
+        self._visit, self._release, self._target, self._objects = visit, release, target, read_stack(app, app.root)
         self._stack, self._environment = target.metadata.namespace, target.metadata.name
-        snapshot = actions.snapshot_of(objects, release, self._environment)
-        control = snapshot.effective.spec.change_control if snapshot.effective else None
-        self._changes = snapshot.changes if control else ()
-        self._raises = control is not None and not self._changes and "create" in verbs
-        self._patterns = _patterns(objects, snapshot) if self._raises else []
         self._is_production = target.spec.tier is Tier.PRODUCTION
+        snapshot = actions.snapshot_of(self._objects, release, self._environment)
+        self._control = snapshot.effective.spec.change_control if snapshot.effective else None
+        self._foresight = Foresight(app, release.metadata.name, self._environment)
+        self._prospect = self._foresight.prospect() if self._control else Prospect()
+        self._open = self._objects.open_promotion(release.metadata.name, self._environment)
+        # A promotion keeps the change that it has found.
+        self._spent = self._prospect.spent if self._open is None else {}
+        found = snapshot.changes if self._control else ()
+        self._changes = [each for each in found if self._is_usable(each)]
+        self._raises = bool(self._control) and not (self._changes or self._prospect.usable) and "create" in verbs
         self._change, self._lacks = self._changes[0] if len(self._changes) == 1 else None, set[str]()
         if self._change is not None and self._change.metadata.namespace == self._stack and "create" in verbs:
-            lacking = missing_statements(self._change, objects.options.persons, production=self._is_production)
+            lacking = missing_statements(self._change, self._objects.options.persons, production=self._is_production)
             self._lacks = {statement.field for statement in lacking} - (set() if "submit" in verbs else {_SUBMISSIONS})
+        self._misfits = self._judge_patterns() if self._raises else {}
+        wanted = visit.request.query.get("standard", "")
+        self._pattern = wanted if self._misfits.get(wanted, "there is none") is None else None
+
+    def _is_usable(self, change: ChangeRequest) -> bool:
+        has_ended = change.status.phase is not None and change.status.phase.ended
+        return self._open is not None or not (has_ended or change_name_in_stack(change, self._stack) in self._spent)
+
+    def _judge_patterns(self) -> dict[str, str | None]:
+        """The StandardChanges by name, each with why it does not fit; None if it may."""
+        namespaces = (
+            (self._objects.options.root_namespace, self._stack) if self._control and self._control.standard else ()
+        )
+        patterns = (each for namespace in namespaces for each in self._objects.store.list(StandardChange, namespace))
+        misfits = {}
+        for name in sorted({pattern.metadata.name for pattern in patterns}):
+            misfit = self._foresight.misfit(changes.completed(changes.draft(self._release, self._target, name), {}))
+            misfits[name] = misfit.verdict.message if misfit else None
+        return misfits
 
     def action(self, app: PageSession) -> Action:
         """The form, by a dry run."""
         release, environment = self._release, self._environment
-        fields = list(self._fields_of_new_change() if self._raises else self._fields_of_open_change())
-        promotion = self._write(app, actions.placeholders(fields))
         title = f"Promote {release.spec.application} {release.spec.version} to {environment}"
-        back = actions.pipeline_of(self._visit, self._stack, release.spec.application)
+        fields = list(self._fields_of_new_change(app) if self._raises else self._fields_of_open_change(app))
+        promotion = self._write(app, actions.placeholders(fields))
         if not app.api.writes:
-            back = Line(f"promotion {promotion}", self._visit.link("promotions", self._stack, promotion))
-            return Action(Form(title=title, back=back, refusal=f"promotion {promotion} does this already"))
+            return Action(self._nothing_to_send(title, promotion))
         promotes = any(write.kind is PROMOTION for write in app.api.writes)
         about_change = "Raise the change" if self._raises else "Submit the change" if self._lacks else ""
         place = f"{release.metadata.name} --env {environment}"
-        commands = [f"change new --release {place} --assessment RISK --security-impact IMPACT"] if self._raises else []
-        commands.append(f"promote {place}")
+        options = f"--standard {self._pattern}" if self._pattern else "--assessment RISK --security-impact IMPACT"
+        commands = [*([f"change new --release {place} {options}"] if self._raises else ()), f"promote {place}"]
         form = Form(
             title=title,
-            back=back,
-            button=f"{about_change}{' and promote' * promotes}" if about_change else "Promote",
+            back=actions.pipeline_of(self._visit, self._stack, release.spec.application),
+            button=f"{about_change} and promote" if about_change and promotes else about_change or "Promote",
             fields=fields,
+            warnings=list(self._warnings(app)),
+            variants=self._variants(),
             happens=list(self._happens(app, promotion, promotes=promotes)),
-            missing=actions.still_missing(self._visit, app, self._objects, release, promotion),
-            basis=actions.basis_of(app, release, self._target, self._changes),
+            missing=self._missing(app, promotion),
+            basis=[self._pattern, actions.basis_of(app, release, self._target, self._changes)],
             command="\n".join(map(app.command, commands)),
         )
-        return Action(form, lambda app, values: self._address(self._write(app, values)), _PATHS)
+        return Action(form, lambda app, values: self._address(self._write(app, values)), change_fields.PATHS)
+
+    def _nothing_to_send(self, title: str, promotion: str) -> Form:
+        for name, refusal in self._prospect.spent.items():
+            if refusal.gate == reasons.STANDARD_PATTERN and not self._prospect.usable:
+                back = Line(f"change {name}", self._link_to(name))
+                problem = f"promotion {promotion} waits under change {name}, which has to be edited"
+                return Form(title=title, back=back, refusal=f"{problem}: {refusal.verdict.message}")
+        back = Line(f"promotion {promotion}", self._address(promotion))
+        return Form(title=title, back=back, refusal=f"promotion {promotion} does this already")
 
     def _address(self, promotion: str) -> str:
         return self._visit.link("promotions", self._stack, promotion)
 
+    def _link_to(self, change: str) -> str | None:
+        """None for a bulk change that the person may not read."""
+        namespace, _, name = change.rpartition("/")
+        is_readable = self._objects.store.get(ChangeRequest, namespace or self._stack, name) is not None
+        return self._visit.link("changes", namespace or self._stack, name) if is_readable else None
+
+    def _warnings(self, app: PageSession) -> Iterator[Line]:
+        visit, version = self._visit, self._release.spec.version
+        promotions = tuple(self._objects.store.list(Promotion, self._stack))
+        for fate in setbacks(app, self._release, self._environment, promotions):
+            yield Line(f"{version} was in {self._environment} before.", detail=fate.explain(visit.zone, visit.now))
+        for name, refusal in self._spent.items() if self._raises else ():
+            detail = actions.sentence(refusal.verdict.message)
+            yield Line(f"Change {name} cannot be used, so this needs a new one.", self._link_to(name), detail)
+        wanted = visit.request.query.get("standard", "")
+        if self._raises and wanted and self._pattern is None:
+            detail = actions.sentence(self._misfits.get(wanted) or f"there is no standard change {wanted}")
+            yield Line("This has to be a normal change.", detail=detail)
+
+    def _variants(self) -> list[Line]:
+        labels: dict[str | None, str] = {None: "Normal change"}
+        labels |= {name: f"Standard: {name}" for name, misfit in self._misfits.items() if misfit is None}
+        address = self._visit.request.rel_url
+        links = {name: str(address.with_query({"standard": name} if name else {})) for name in labels}
+        variants = [Line(label, None if name == self._pattern else links[name]) for name, label in labels.items()]
+        return variants if len(variants) > 1 else []
+
     def _happens(self, app: PageSession, promotion: str, *, promotes: bool) -> Iterator[Line]:
         release, change = self._release, self._change
-        if self._raises:
+        if self._pattern is not None:
+            yield Line(
+                f"Change {app.api.writes[0].name} is raised. It needs no approval: {self._pattern} is pre-approved.",
+                detail="If values or objects change beyond that pattern, it waits until you make it a normal change.",
+            )
+        elif self._raises:
             yield Line(f"Change {app.api.writes[0].name} is raised, and its approvers are asked.")
         elif change is not None:
             verb = "is submitted in your name" if self._lacks else "is used"
             link = self._visit.link("changes", change.metadata.namespace, change.metadata.name)
             yield Line(f"Change {change.metadata.name} {verb}.", link, change.spec.title)
+        elif self._has_unread_change:
+            yield Line(f"Bulk change {self._prospect.usable[0]} is used.", detail="You may not read it.")
         running = sorted({t.version for t in self._target.status.targets if t.application == release.spec.application})
         effect = f"replaces {', '.join(running)}" if running else "is installed"
         yield Line(
@@ -139,81 +182,68 @@ class _Promoting:
             detail=f"Promotion {promotion} {'is created' if promotes else 'waits already'}.",
         )
 
-    def _fields_of_new_change(self) -> Iterator[Field]:
-        drafted, zone = changes.draft(self._release, self._target), self._visit.zone.key
-        if self._patterns:
-            choices = [("", "Normal"), *((name, f"Standard: {name}") for name in self._patterns)]
-            yield Field("standard", "Type of the change", "select", choices=choices)
-        yield Field("title", "Title of the change", required=True, default=drafted["title"], max_length=256)
-        yield Field("reason", "Reason", "textarea", required=True, default=drafted["reason"])
-        yield _ASSESSMENT
-        yield _SECURITY if self._is_production else Field(_SECURITY.name, _SECURITY.label)
-        yield Field("customers", "Impact on customers")
-        if not drafted.get("rollbackPlan"):
-            yield from ROLLBACK_FIELDS
-        yield Field("start", "Not before", "datetime-local", help=f"In {zone}.")
-        yield Field("end", "Not after", "datetime-local", help=f"In {zone}.")
+    @property
+    def _has_unread_change(self) -> bool:
+        return bool(self._prospect.usable) and not self._changes
 
-    def _fields_of_open_change(self) -> Iterator[Field]:
-        risk = self._change.spec.risk if self._change else None
-        is_draft = (
-            _SUBMISSIONS in self._lacks and self._change is not None and self._change.spec.type is ChangeType.NORMAL
+    def _missing(self, app: PageSession, promotion: str) -> list[Line]:
+        """Without its change, most gates would only say that there is none."""
+        if self._has_unread_change:
+            return []
+        return actions.still_missing(self._visit, app, self._objects, self._release, promotion)
+
+    def _fields_of_new_change(self, app: PageSession) -> Iterator[Field]:
+        drafted, is_normal = changes.possible_draft(app, self._release, self._target), self._pattern is None
+        yield from change_fields.description(
+            drafted, is_normal=is_normal, needs_security=is_normal and self._is_production
         )
+        by_helm = changes.strategy_of_helm(app, self._release, self._target)
+        yield from change_fields.rollback(drafted.get("rollbackPlan"), by_helm)
+        yield from change_fields.times(self._visit)
+
+    def _fields_of_open_change(self, app: PageSession) -> Iterator[Field]:
+        if self._change is None:
+            return
+        spec = self._change.spec
+        is_draft = _SUBMISSIONS in self._lacks and spec.type is ChangeType.NORMAL
         if is_draft or "spec.risk.assessment" in self._lacks:
-            assessment = risk.assessment if risk else None
-            yield Field(_ASSESSMENT.name, _ASSESSMENT.label, "textarea", required=True, default=assessment or "")
+            yield replace(change_fields.ASSESSMENT, default=(spec.risk.assessment if spec.risk else None) or "")
         if "spec.impact.security" in self._lacks:
-            yield _SECURITY
-        if "spec.rollbackPlan" in self._lacks:
-            yield from ROLLBACK_FIELDS
+            yield change_fields.SECURITY
+        if is_draft:
+            yield change_fields.downtime(spec.impact.downtime if spec.impact else None)
+        if is_draft or "spec.rollbackPlan" in self._lacks:
+            by_helm = changes.strategy_of_helm(app, self._release, self._target)
+            yield from change_fields.rollback(spec.dump().get("rollbackPlan"), by_helm)
 
     def _write(self, app: PageSession, values: Values) -> str:
         """Returns the name of the promotion."""
-        name = self._release.metadata.name
+        name, named = self._release.metadata.name, None
         if self._raises:
-            drafted = changes.draft(self._release, self._target, values.get("standard") or None)
+            drafted = changes.draft(self._release, self._target, self._pattern)
             spec = changes.completed(drafted, self._statements(values))
-            create(app, ChangeRequest, changes.default_name(app, name, self._environment), spec.dump())
+            raised = create(app, ChangeRequest, changes.default_name(app, name, self._environment), spec.dump())
+            named = raised["metadata"]["name"] if self._spent else None
         elif self._change is not None and self._lacks:
             self._complete(app, self._change, self._statements(values))
-        promotion, _ = ensure_promotion(app, name, self._environment, None, PromotionAction.DEPLOY)
+        promotion, _ = ensure_promotion(app, name, self._environment, named, PromotionAction.DEPLOY)
         return str(promotion["metadata"]["name"])
 
     def _complete(self, app: PageSession, change: ChangeRequest, statements: dict[str, Any]) -> None:
         name, generation = change.metadata.name, change.metadata.generation
-        if statements:
-            manifest = edit(app, CHANGE_REQUEST, app.api.get(CHANGE_REQUEST, self._stack, name), statements)
+        if patch := changes.edited_fields(change, statements):
+            manifest = edit(app, CHANGE_REQUEST, app.api.get(CHANGE_REQUEST, self._stack, name), patch)
             generation = generation if app.is_dry_run else manifest["metadata"]["generation"]
         if _SUBMISSIONS in self._lacks:
-            entry = signed_entry(app, generation, role=_REQUESTER)
-            app.api.append(CHANGE_REQUEST, self._stack, name, "submissions", entry)
+            changes.submit_change(app, name, generation)
 
     def _statements(self, values: Values) -> dict[str, Any]:
-        start, end = (actions.instant_of(self._visit, values, name) for name in ("start", "end"))
-        if start and not end:
-            raise FieldError("end", "a schedule needs an end")
-        if end and end <= max(start or self._visit.now, self._visit.now):
-            raise FieldError("end", "this has to be in the future, and after the start")
-        times = {"start": start or self._visit.now, "end": end} if end else {}
         statements = {
             "title": values.get("title"),
             "reason": values.get("reason"),
             "risk": {"assessment": values.get("assessment")} if values.get("assessment") else None,
-            "impact": {name: text for name in ("security", "customers") if (text := values.get(name))},
+            "impact": {name: text for name in change_fields.IMPACTS if (text := values.get(name))},
             "rollbackPlan": rollback_plan(values),
-            "schedule": {name: f"{instant:%Y-%m-%dT%H:%M:%SZ}" for name, instant in times.items()},
+            "schedule": change_fields.schedule(self._visit, values),
         }
         return {name: value for name, value in statements.items() if value}
-
-
-def rollback_plan(values: Values) -> dict[str, Any] | None:
-    """The plan in ``ROLLBACK_FIELDS``."""
-    steps = [step.strip() for step in values.get("steps").splitlines() if step.strip()]
-    return {"strategy": values.get("strategy"), "steps": steps} if steps else None
-
-
-def _patterns(objects: StackObjects, snapshot: Snapshot) -> Sequence[str]:
-    """The names of the StandardChanges, if the environment accepts them."""
-    control = snapshot.effective.spec.change_control if snapshot.effective else None
-    namespaces = (objects.options.root_namespace, objects.stack) if control and control.standard else ()
-    return sorted({p.metadata.name for namespace in namespaces for p in objects.store.list(StandardChange, namespace)})

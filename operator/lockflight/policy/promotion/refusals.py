@@ -1,0 +1,133 @@
+"""What certainly stops a promotion that does not exist yet. Commands and forms ask this before they create one.
+
+It asks the operator's own gates, but believes only the verdicts that depend on nothing that people cannot read. In
+doubt, it finds nothing, and the operator decides.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import RiskLevel, find
+from lockflight.api.promotion import Action, Outcome, Phase
+from lockflight.policy.approvals.decisions import pattern_approvals
+from lockflight.policy.changes.back_out import back_out, back_out_until
+from lockflight.policy.changes.risk import failed_watch_in
+from lockflight.policy.changes.standard import PatternTarget, check_pattern
+from lockflight.policy.gates import evaluate, evaluate_one
+from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
+from lockflight.policy.plans.values import missing_overlay
+from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, waiting
+
+OF_RELEASE: Final = (reasons.RULES, reasons.ORDER, reasons.SOURCE, reasons.EVIDENCE, reasons.DATA_POLICY)
+"""Gates whose denials follow from the release and the rules."""
+OF_TARGET: Final = (reasons.VERSION, reasons.ROLLBACK_PLAN)
+"""Gates whose denials also depend on what runs, which people know only from the status."""
+OF_CHANGE: Final = (reasons.CHANGE_CONTROL, reasons.CHANGE_WINDOW, reasons.TICKET)
+"""Gates whose denials another change avoids."""
+
+_AT_REST: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
+
+
+def release_refusal(s: Snapshot, now: datetime) -> NamedVerdict | None:
+    """Why the promotion would be rejected under any change. ``s`` is the snapshot of an ``Outlook``."""
+    return next((refusal for each in (s, *s.other_clusters) for refusal in _release_refusals(each, now)), None)
+
+
+def change_refusal(s: Snapshot, now: datetime) -> NamedVerdict | None:
+    """Why the promotion would never start under the change of ``s``, the snapshot of an ``Outlook``."""
+    if s.change is None:
+        return None
+    if (cover := back_out(s, now)) is not None:
+        # Whether it covers the way back, only Helm's storage tells. Whether it still may, the change does.
+        until = back_out_until(s.change, TargetPromotions.of(s.other_promotions).rollbacks)
+        has_ended = s.change.status.phase is not None and s.change.status.phase.ended
+        if until is not None and now < until and not has_ended:
+            return None
+        if s.change.spec.release != s.promotion.spec.release_ref.name:
+            return NamedVerdict(reasons.CHANGE_CONTROL, waiting(reasons.BACK_OUT_NOT_COVERED, cover.message))
+    if refusal := next(_denials(OF_CHANGE, s, now), None):
+        return refusal
+    misfit = _pattern_misfit(s, s.change, now)
+    return NamedVerdict(reasons.STANDARD_PATTERN, misfit) if misfit is not None else None
+
+
+def _release_refusals(s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:
+    if s.release is None or s.effective is None:
+        return
+    action = s.promotion.spec.action
+    if action is Action.DEPLOY and (missing := missing_overlay(s.release, s.effective.name)) is not None:
+        yield NamedVerdict(reasons.BINDING, denied(missing.reason, missing.message))
+    for refusal in _denials(OF_RELEASE, s, now):
+        if refusal.verdict.reason != reasons.NEVER_VERIFIED_IN_ENVIRONMENT or not _has_succeeded_here(s):
+            yield refusal
+    if not _is_target_known(s):
+        return
+    if action is Action.ROLLBACK:
+        # The status has only the last revision. Without any, the way back is judged by promotions and proofs.
+        yield from _denials(OF_TARGET, replace(s, revisions=()), now)
+    elif s.revisions:
+        yield from _denials(OF_TARGET, s, now)
+
+
+def _denials(gates: tuple[str, ...], s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:
+    return (each for each in evaluate(gates, s, now) if each.verdict.outcome is Outcome.DENIED)
+
+
+def _has_succeeded_here(s: Snapshot) -> bool:
+    """Then the release's status may be about to say so."""
+    name = s.promotion.spec.release_ref.name
+    return any(p.spec.release_ref.name == name and p.status.phase is Phase.SUCCEEDED for p in s.other_promotions)
+
+
+def _is_target_known(s: Snapshot) -> bool:
+    """Whether the status tells what runs: nothing is being deployed, and nothing was changed by hand."""
+    if s.release is None or s.environment is None:
+        return False
+    started = (p for p in TargetPromotions.of(s.other_promotions).open if p.status.execution is not None)
+    drifts = (each for each in s.environment.status.drift if each.application == s.release.spec.application)
+    return all(p.status.phase in _AT_REST for p in started) and not any(each.digest for each in drifts)
+
+
+def _pattern_misfit(s: Snapshot, change: ChangeRequest, now: datetime) -> Verdict | None:
+    """Why gate StandardPattern would stay closed. What the charts change, only the operator knows."""
+    verdict = evaluate_one(reasons.STANDARD_PATTERN, replace(s, plan=None), now)
+    if verdict.reason != reasons.PLAN_MISSING:
+        return None if verdict.open or verdict.reason == reasons.CANNOT_EVALUATE else verdict
+    release, effective, standard = s.release, s.effective, s.standard_change
+    control = effective.spec.change_control if effective is not None else None
+    if release is None or effective is None or standard is None or control is None or control.standard is None:
+        return None
+    # Another promotion may go first, after which the pattern fits.
+    others = (p for p in TargetPromotions.of(s.other_promotions).open if p.status.phase not in _AT_REST)
+    is_next = _is_target_known(s) and all(p.spec.release_ref.name == release.metadata.name for p in others)
+    after = release.spec.version
+    before = running_version(s.revisions if is_next else ()) or after
+    targets = s.environment.status.targets if s.environment is not None else ()
+    runs = bool(s.revisions) or any(each.application == release.spec.application for each in targets)
+    step = VersionChange("", before, after, version_step(before, after))
+    target = PatternTarget(
+        effective.name,
+        release.spec.application,
+        PlanDifference(step, first=is_next and not runs),
+        RiskLevel.LOW,
+        failed_watch_in(effective.name, release),
+    )
+    approvals = pattern_approvals(standard, control.standard.catalog, s.stack, effective).count(s.rights)
+    verdict = check_pattern(standard, control.standard, approvals, s.standard_uses, target, now)
+    if not verdict.open:
+        return verdict
+    return _exceeded_by_plan(change) if is_next else None
+
+
+def _exceeded_by_plan(change: ChangeRequest) -> Verdict | None:
+    """What the operator found when it planned the change."""
+    approved = find(change.status.conditions, reasons.APPROVED)
+    is_current = change.status.observed_generation == change.metadata.generation
+    if approved is None or approved.reason != reasons.PATTERN_EXCEEDED or len(change.spec.environments) > 1:
+        return None
+    return waiting(approved.reason, approved.message) if is_current else None
