@@ -308,6 +308,8 @@ def since_then(promotion: Promotion, fates: Fates, zone: tzinfo | None, now: dat
     """What a promotion has taken back, what became of it, and each other time that its release was taken back."""
     stack, spec = promotion.metadata.namespace, promotion.spec
     own, undone = fates.of_promotion(promotion), fates.undone_by(promotion)
+    if spec.reason and all(fate.reason != spec.reason for fate in undone):
+        yield f"Reason: {spec.reason}"
     yield from (f"{fate.version}: {fate.explain(zone, now)}" for fate in undone if fate != own)
     if own is not None and (own.is_taken_back or own.clusters):
         yield own.explain(zone, now)
