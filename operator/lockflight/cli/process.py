@@ -16,13 +16,14 @@ from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, ForbiddenError, Group, NotFoundError, UnreachableError
 from lockflight.cli.decide import rule as rule_commands
-from lockflight.cli.objects import list_all, wait_for
+from lockflight.cli.objects import wait_for
 from lockflight.cli.options import DURATION, ROOT, RoleType, comment_option, unresolved_root_option, yes_option
 from lockflight.cli.process_options import ROLES, company_from
 from lockflight.cli.process_sources import (
     Roles,
     Source,
     contradictions,
+    list_rules,
     parse_source,
     read_cluster,
     read_texts,
@@ -31,7 +32,7 @@ from lockflight.cli.process_sources import (
 from lockflight.cli.process_template import write_setup
 from lockflight.insight.process.conflicts import Finding, find_conflicts
 from lockflight.insight.process.rehearsal import rehearse as rehearsed
-from lockflight.insight.process.rules import RULE_MODELS, PendingRule, Process, Rule, name_of
+from lockflight.insight.process.rules import PendingRule, Process, Rule, name_of
 from lockflight.policy.calendar.times import InvalidTime
 
 _helm_option = click.option(
@@ -182,9 +183,11 @@ def check(app: App, *, paths: Sequence[str], offline: bool, helm: str) -> None:
         raise click.UsageError("--offline checks only files: name them, or their folder")
     try:
         cluster = None if offline else _cluster(app, is_needed=not paths)
-    except CliError as error:
-        error.message += "; to check only the files, add --offline" if paths else ""
-        raise
+    except (ForbiddenError, UnreachableError) as error:
+        if not paths:
+            raise
+        msg = f"{error.message}; to check only the files, add --offline"
+        raise type(error)(msg) from error
     if cluster is not None and not cluster.rules and not paths:
         msg = "the cluster has no rules yet: write them with lockflight process init FOLDER --team NAME"
         raise NotFoundError(msg)
@@ -259,12 +262,12 @@ def _show(app: App, report: _Report) -> None:
         for command in report.commands:
             output.line(command, 2)
     if report.pending:
-        output.heading("To approve; until then, no release can enter where these rules apply:")
+        output.heading("To approve; until then, these rules let no release through:")
         for each in report.pending:
             missing = ", ".join(f"{need.count} {need.role}" for need in each.missing)
             output.line(f"{name_of(each.rule)} needs {missing}", 2)
         for role in dict.fromkeys(need.role for each in report.pending for need in each.missing):
-            output.line(f"each of them runs: {_command(app, f'process approve --role {role}')}", 2)
+            output.line(f"each approver runs: {_command(app, f'process approve --role {role}')}", 2)
 
 
 def _command(app: App, rest: str) -> str:
@@ -333,8 +336,7 @@ def _rules_waiting_for(app: App, role: str, timeout: timedelta) -> list[Rule]:
     unprocessed: list[str] = []
 
     def look() -> list[Rule] | None:
-        stored: list[Rule] = [rule for model in RULE_MODELS for rule in list_all(app, model, None)]  # type: ignore[misc]
-        pending = Process(stored, app.root, app.now()).pending_rules()
+        pending = Process(list_rules(app), app.root, app.now()).pending_rules()
         waiting = [each for each in pending if any(need.role == role for need in each.missing)]
         unprocessed[:] = [name_of(each.rule) for each in waiting if not each.is_ready]
         return None if unprocessed else [each.rule for each in waiting]

@@ -14,7 +14,11 @@ import yaml
 from pydantic import ValidationError
 
 from lockflight.api.common import GROUP, STACK_LABEL
+from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.standardchange import StandardChange
 from lockflight.assets import asset
 from lockflight.cli.app import App
 from lockflight.cli.objects import first_problem, list_all
@@ -205,12 +209,19 @@ def contradictions(sources: Sequence[Source]) -> Iterator[Finding]:
 # The cluster
 
 
+def list_rules(app: App) -> list[Rule]:
+    """The rules of all namespaces. Raises CliError."""
+    return [
+        *list_all(app, Environment, None),
+        *list_all(app, ReleaseCalendar, None),
+        *list_all(app, FreezeWindow, None),
+        *list_all(app, StandardChange, None),
+    ]
+
+
 def read_cluster(app: App) -> Source:
     """The rules of all namespaces, and RBAC if the caller may read it. Raises CliError."""
-    cluster = Source("the cluster")
-    for model in RULE_MODELS:
-        rules: Sequence[Rule] = list_all(app, model, None)  # type: ignore[assignment]
-        cluster.rules |= {key_of(rule): rule for rule in rules}
+    cluster = Source("the cluster", {key_of(rule): rule for rule in list_rules(app)})
     try:
         for kind in (*_ROLE_KINDS, *_BINDING_KINDS):
             for item in app.api.items(f"{RBAC}/{kind.lower()}s"):

@@ -128,7 +128,7 @@ def _calendar(company: Company, moves: Sequence[MovedTrain]) -> str:
     extent = {"before": (critical - first).days, "after": (last - critical).days}
     freeze = ", ".join(f"{side}: {days}d" for side, days in extent.items() if days)
     place = {"country": company.country, "subdivision": company.subdivision}
-    days_off = {field: value for field, value in place.items() if value} | {"dates": []}
+    days_off: dict[str, Any] = {**{field: value for field, value in place.items() if value}, "dates": []}
     moved = "".join(f"\n  - {_flow(move.dump())}" for move in moves) or " []"
     return _commented(f"""\
 apiVersion: lockflight.dev/v1alpha1
@@ -226,13 +226,16 @@ spec:
 
 def _binding(company: Company, role: str) -> str:
     cluster_role, job = COMPANY_ROLES[role]
+    named = company.people.get(role) or [{"kind": "Group", "name": role}]
+    # With the API server's default left out, kubectl and GitOps tools would report a difference every time.
+    subjects = [{"apiGroup": "rbac.authorization.k8s.io", **subject} for subject in named]
     return f"""\
 # {job}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: {{name: lockflight-process-{role}}}
 roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {cluster_role}}}
-subjects: {_flow(company.people.get(role) or [{"kind": "Group", "name": role}])}
+subjects: {_flow(subjects)}
 """
 
 

@@ -130,6 +130,8 @@ def init(
 
     People are groups named after the stack (NAME-developers, NAME-cab, …); for anything else start from --values.
     With --deployer argocd or flux, it also prints the tool's objects for each component.
+
+    If the cluster has a release process, copy a team's file instead: this stack may be less strict than its rules.
     """
     values = starter(name, applications, tiers, group_prefix=group_prefix)
     chosen = chosen_deployer(DEPLOYER_TYPES[deployer or "helm"], repository, tool_namespace)

@@ -19,7 +19,7 @@ def test_a_newcomer_sets_up_and_rehearses_the_whole_process(tmp_path: Path) -> N
         after = newcomer.run_script(in_folder + "lockflight dev as admin lockflight process check process\n")
     finally:
         newcomer.dev("down", "--purge")
-    assert "Cadence TrainNotDue: payments-1.0.0 is on train" in seen
+    assert re.search(r"train \S+ may enter UAT and production from now", seen)
     assert re.search(r"^OnHold: .*Year-end rehearsal", seen, re.MULTILINE)
     assert re.search(r"^payments( +1\.0\.0){5}$", seen, re.MULTILINE)
     assert "promotion payments-1.0.1-production succeeded" in seen

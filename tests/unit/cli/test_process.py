@@ -118,7 +118,7 @@ def test_options_reach_the_files_and_names_stay_text(folder: Path) -> None:
     assert production["spec"]["changeControl"]["normal"]["approvals"] == [{"role": "cab", "count": 1}]
     assert standard["spec"]["pattern"]["applications"] == ["web", "api"]
     board = parsed((folder / "people.yaml").read_text())[0]["subjects"]
-    assert board == [{"kind": "Group", "name": odd}, {"kind": "User", "name": "y"}]
+    assert [(each["kind"], each["name"]) for each in board] == [("Group", odd), ("User", "y")]
     web = yaml.safe_load((folder / "teams/web.yaml").read_text())
     assert web["people"]["signers"]["qa"] == [{"kind": "Group", "name": "web ## x"}]
     assert web["operator"] == {"namespace": "rules"}
@@ -200,6 +200,12 @@ def test_a_train_that_cannot_leave_a_long_freeze_stays_a_conflict() -> None:
     result = init("--team", "payments", "--first-release", "2026-12-08", "--freeze", "12-01..01-20")
     assert result.exit_code == 0
     assert "train 2026.13" in conflicts(result)[0]
+
+
+def test_a_train_that_begins_on_the_last_day_of_the_freeze_is_a_note() -> None:
+    result = init(*BASICS, "--freeze", "12-20..01-12")
+    assert "note: ReleaseCalendar lockflight-system/releases: train 2027.01 on 2027-01-12 lies partly" in result.stdout
+    assert conflicts(result) == []
 
 
 # Checking

@@ -18,10 +18,12 @@ from lockflight.policy.calendar.freezes import (
     LOOK_AHEAD,
     covering_freezes,
     describe_frozen_train,
+    freeze_times,
     frozen_trains,
     is_lifted,
 )
 from lockflight.policy.calendar.meetings import next_meeting
+from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime, add_time_span
 from lockflight.policy.calendar.trains import Train, trains
 from lockflight.policy.calendar.windows import (
@@ -192,8 +194,8 @@ def _which(missed: Sequence[Train], coming: Sequence[Train]) -> str:
 
 
 def _inside_freezes(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], now: datetime) -> Iterator[Finding]:
-    for train in frozen_trains(calendar, freezes, now):
-        yield Finding(name_of(calendar), describe_frozen_train(train, calendar))
+    frozen = frozen_trains(calendar, freezes, now)
+    yield from (Finding(name_of(calendar), describe_frozen_train(train, calendar)) for train in frozen)
     everything = Target("", Tier.PRODUCTION, "")
     # A freeze without an end is an incident, not a plan.
     planned = [
@@ -201,8 +203,21 @@ def _inside_freezes(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], 
         for freeze in (*freezes, *critical_freezes(calendar, now))
         if freeze_selects(freeze, everything) and (freeze.spec.end or freeze.spec.recurrence)
     ]
+    for train in _coming_trains(calendar, now):
+        if all(train.name != each.name for each in frozen):
+            yield from _of_shortened_train(calendar, train, planned)
     for window in calendar.spec.change_windows:
         yield from _of_window(calendar, window, planned, now)
+
+
+def _of_shortened_train(calendar: ReleaseCalendar, train: Train, freezes: Sequence[FreezeWindow]) -> Iterator[Finding]:
+    period = Span(train.production, train.until)
+    stopping = (freeze for freeze in freezes if not _exempts_all(freeze, [ChangeType.NORMAL]))
+    causes = dict.fromkeys(time.name for freeze in stopping for time in freeze_times(freeze, period))
+    if causes:
+        day = train.production.astimezone(trains(calendar).zone).date()
+        message = f"train {train.name} on {day} lies partly inside freeze {listed(list(causes))}"
+        yield Finding(name_of(calendar), message, is_conflict=False)
 
 
 def _of_window(

@@ -99,8 +99,10 @@ class Process:
         for baseline in self.baselines:
             yield baseline, merge_role_counts(baseline_rule_approvals(baseline))
         for stage in self.stages:
-            for rule in filter(None, (stage.environment, stage.calendar)):
-                yield rule, required_rule_approvals(stage.effective)
+            needs = required_rule_approvals(stage.effective)
+            yield stage.environment, needs
+            if stage.calendar is not None:
+                yield stage.calendar, needs
             control = stage.effective.spec.change_control
             if control is None or control.standard is None:
                 continue
