@@ -141,9 +141,7 @@ class StackOffers:
         existing = next((p for p in self._open[environment] if p.spec.release_ref.name == name), None)
         if existing is None:
             is_offered = release.hold is None and environment in self._promotes_to
-            stack = self._objects.stack(self._stack)
-            fate = stack.fates.of_release(self._stack, name, environment) if stack and is_offered else None
-            if fate is not None and fate.is_taken_back:
+            if is_offered and self._was_taken_back(release, environment):
                 return [Offer(f"Promote {version} to {environment} again", link)]
             return [Offer(f"Promote {version} to {environment}", link, "primary")] if is_offered else []
         lacking = {gate.reason for gate in existing.status.gates} if _RAISE in self._rights else set()
@@ -191,6 +189,7 @@ class StackOffers:
             offers.append(Offer("Emergency rollback", link("emergency", *place), "danger", about))
         # A fix is usually the next version, not the one that is being developed.
         newer = (release for release in releases if _is_newer(release, running) and release.hold is None)
+        newer = (release for release in newer if not self._was_taken_back(release, environment))
         if (fix := min(newer, key=lambda release: version_order(release.spec.version), default=None)) is not None:
             offers.append(Offer("Emergency fix", link("emergency", *place, deploy=fix.metadata.name), "danger", about))
         return offers
@@ -202,6 +201,11 @@ class StackOffers:
         candidates = (r for r in releases if not upstream or r.metadata.name in arrived)
         highest = max(candidates, key=lambda release: version_order(release.spec.version), default=None)
         return highest if highest and _is_newer(highest, running) and not target.spec.retired else None
+
+    def _was_taken_back(self, release: Release, environment: str) -> bool:
+        stack = self._objects.stack(self._stack)
+        fate = stack.fates.of_release(self._stack, release.metadata.name, environment) if stack else None
+        return fate is not None and fate.is_taken_back
 
     def _running(self, environment: Environment, application: str) -> Sequence[TargetStatus]:
         return [target for target in environment.status.targets if target.application == application]
