@@ -256,6 +256,8 @@ def _running_stage(
 
 def _people_to_finish(s: Snapshot, status: PromotionStatus) -> str:
     """The roles that still have to sign off or to verify, else the operator."""
+    if status.phase is Phase.AWAITING_SIGN_OFF and status.missing_sign_offs:
+        return ", ".join(need.role for need in status.missing_sign_offs)
     exit_rules = s.effective.spec.exit if s.effective else None
     roles = (
         [need.role for need in (exit_rules.sign_offs if exit_rules else ())]
