@@ -24,6 +24,7 @@ SLOW = (
     "tests/unit/charts/test_generated.py",
     "tests/unit/provision/*",
     # Drawing documents and pages.
+    "tests/simulation/test_pages_of_histories.py",
     "tests/unit/cli/test_pdf.py",
     "tests/unit/web/test_browser*.py",
     "tests/unit/web/test_downloads.py",
