@@ -20,6 +20,7 @@ from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.conditions import condition_of
 from lockflight.policy.environments.fates import Fates
 
+_MAX_NAME: Final = 253
 _UNDATED: Final = datetime.max.replace(tzinfo=UTC)
 _DECISIONS: Final = {"Rejected": EventType.REJECTED, "Deferred": EventType.DEFERRED}
 _SIGN_OFFS: Final = {
@@ -93,7 +94,7 @@ class Past:
         if removes:
             return
         if release is not None and release.hold is not None:
-            by = release.metadata.last_editor if release.spec.hold else None
+            by = _stamped(release.metadata.last_editor) if release.spec.hold else None
             yield HistoryEvent(type=EventType.HELD, stack=name[0], release=name[1], by=by, comment=release.hold.reason)
         for environment in dict.fromkeys(each.spec.environment_ref.name for each in promotions):
             yield from self._rollbacks(name, environment)
@@ -110,7 +111,7 @@ class Past:
                     clusters=fate.clusters or None,
                     promotion=fate.ended_by.metadata.name,
                     at=fate.at,
-                    by=fate.by,
+                    by=_stamped(fate.by),
                     comment=fate.reason,
                     automatic=fate.is_automatic or None,
                     emergency=fate.is_emergency or None,
@@ -134,6 +135,11 @@ def with_history(change: ChangeRequest, past: Past, unread: Collection[str] = ()
         problem = f"you may not list all changes, promotions, and releases in {', '.join(missing)}"
         history = history.with_fields(incomplete=problem)
     return change.with_fields(status=change.status.with_fields(history=history))
+
+
+def _stamped(user: str | None) -> str | None:
+    """A name from an annotation can be longer than a status allows."""
+    return user[:_MAX_NAME] if user else None
 
 
 # Events in a change
