@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any, Final
 
 import click
-import yaml
 from pydantic import ValidationError
 
 from lockflight.api.common import GROUP, STACK_LABEL
@@ -29,7 +28,7 @@ from lockflight.insight.process.rules import RULE_MODELS, Rule, RuleKey, key_of,
 from lockflight.memory import files
 from lockflight.operations.errors import ForbiddenError
 from lockflight.policy.plans.values_file import decode_text
-from lockflight.policy.plans.yaml import YamlError, read_documents
+from lockflight.policy.plans.yaml import YamlError, read_document, read_documents
 
 STANDARD_INPUT: Final = "-"
 _MAX_BYTES: Final = 16 * 1024 * 1024
@@ -251,7 +250,7 @@ class Roles:
     def __init__(self, sources: Sequence[Source]) -> None:
         """The ClusterRoles of the chart lockflight need not be among them."""
         defaults = Source("the chart lockflight")
-        for manifest in _boards(yaml.safe_load((asset("charts/lockflight") / "values.yaml").read_text())):
+        for manifest in _boards(read_document((asset("charts/lockflight") / "values.yaml").read_text())):
             _add(defaults, manifest)
         objects = {key: manifest for source in (defaults, *sources) for key, manifest in source.rbac.items()}
         self._roles: dict[str, dict[tuple[str, str], Manifest]] = {}

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from lockflight.cli import process_sources
+from lockflight.cli import process_options, process_sources
 from lockflight.cli.commands import ForbiddenError, UnreachableError
 from lockflight.cli.process_options import company_from
 from lockflight.cli.process_template import write_setup
@@ -53,6 +53,7 @@ def binding(role: str, subjects: Any, namespace: str, kind: str = "ClusterRole")
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(process_sources, "render_stack", stack_manifests)
+    monkeypatch.setattr(process_options, "local_zone_name", lambda: "UTC")
     return Path("process")
 
 
