@@ -26,6 +26,7 @@ SLOW = (
     # Drawing documents and pages.
     "tests/simulation/test_pages_of_histories.py",
     "tests/unit/cli/test_pdf.py",
+    "tests/unit/web/test_audit.py",
     "tests/unit/web/test_browser*.py",
     "tests/unit/web/test_downloads.py",
     "tests/unit/web/test_forms.py",
