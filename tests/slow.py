@@ -31,6 +31,7 @@ SLOW = (
     "tests/unit/web/test_downloads.py",
     "tests/unit/web/test_forms.py",
     "tests/unit/web/test_pipelines_in_browser.py",
+    "tests/unit/web/test_same_refusals.py",
     # The same scenario, again and again with one thing changed.
     "tests/integration/admission/test_empty_fields.py",
     "tests/integration/admission/test_every_rule_is_needed.py",

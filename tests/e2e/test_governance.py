@@ -51,7 +51,7 @@ def test_rules_and_their_removal_need_approval(stack: Stack) -> None:
     try:
         _governed(stack)
     finally:
-        _ended(stack)
+        end_governance(stack)
 
 
 def _governed(stack: Stack) -> None:
@@ -76,7 +76,7 @@ def _governed(stack: Stack) -> None:
     assert f"{ROOT}/uat" not in said
 
 
-def _ended(stack: Stack) -> None:
+def end_governance(stack: Stack) -> None:
     drop = '[{"op":"remove","path":"/spec/governance"}]'
     stack.kubectl("patch", "lfenv", "uat", "--type=json", "-p", drop, namespace=ROOT)
     in_force = _status(stack, "lfenv", "uat", ROOT).get("governance")

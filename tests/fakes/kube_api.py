@@ -212,7 +212,11 @@ class KubeApi:
     async def _may_i(self, request: web.Request) -> web.Response:
         asked = (await request.json())["spec"]["resourceAttributes"]
         verb = "list" if asked["verb"] == "watch" else asked["verb"]
-        allowed = self._user_of(request).may(verb, asked["resource"], asked["name"], asked["namespace"])
+        who = self._user_of(request)
+        allowed = who.may(verb, asked["resource"], asked["name"], asked["namespace"])
+        if asked.get("subresource") == "status":
+            # As in the charts, where a role comes with the right to write decisions.
+            allowed = allowed or any(" approvalroles/" in right for right in who.rights)
         return web.json_response({"status": {"allowed": allowed}})
 
     async def _own_rules(self, request: web.Request) -> web.Response:

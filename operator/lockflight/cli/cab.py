@@ -14,13 +14,12 @@ from lockflight.api.kinds import BY_NAME
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, ForbiddenError, Group
-from lockflight.cli.decide import DecisionOptions, condition_option, decide_on_changes
+from lockflight.cli.decide import DecisionOptions, condition_option, decide_on_changes, own_role_option
 from lockflight.cli.objects import list_all
 from lockflight.cli.options import (
     behalf_option,
     changes_argument,
     comment_option,
-    role_option,
     root_option,
     selector_option,
     yes_option,
@@ -140,7 +139,7 @@ def _stacks(app: App, *, everywhere: bool) -> str:
 @_meeting
 @selector_option
 @click.option("--except", "left_out", multiple=True, metavar="CHANGE", help="Leave this change out; repeat.")
-@role_option
+@own_role_option
 @comment_option
 @condition_option
 @behalf_option
@@ -154,7 +153,7 @@ def approve(
     meeting: datetime | None,
     selector: str | None,
     left_out: Sequence[str],
-    role: str,
+    role: str | None,
     comment: str | None,
     condition: str | None,
     on_behalf_of: str | None,
@@ -198,12 +197,12 @@ def approve(
 
 @cab.command()
 @changes_argument
-@role_option
+@own_role_option
 @click.option("--reason", required=True, metavar="TEXT", help="What has to happen before you decide.")
 @yes_option
 @command_options
 @pass_app
-def defer(app: App, *, changes: Sequence[str], role: str, reason: str, yes: bool) -> None:
+def defer(app: App, *, changes: Sequence[str], role: str | None, reason: str, yes: bool) -> None:
     """Defer your decision on changes, with a reason for the minutes.
 
     This is not final: they stay on the agenda, and others can still decide. Your own approval, if any, is withdrawn.
@@ -211,7 +210,7 @@ def defer(app: App, *, changes: Sequence[str], role: str, reason: str, yes: bool
     decide_on_changes(app, changes, "Deferred", DecisionOptions(role, reason, yes))
 
 
-def _check_other_stacks(app: App, items: view.Agenda, selector: str | None, role: str) -> None:
+def _check_other_stacks(app: App, items: view.Agenda, selector: str | None, role: str | None) -> None:
     """Raises CliError if the current namespace may only be the wrong one: changes wait elsewhere, or it is no stack."""
     try:
         others = view.agenda(list_all(app, ChangeRequest, None, selector), [], items.day, items.zone)
@@ -221,7 +220,8 @@ def _check_other_stacks(app: App, items: view.Agenda, selector: str | None, role
         namespaces = _namespaces([*others.to_decide, *filter(owes_ratification, others.to_review)])
     if namespaces:
         selected = f" -l {shlex.quote(selector)}" if selector else ""
-        commands = [app.command_in(each, f"cab approve --meeting {items.day} --role {role}") for each in namespaces]
+        in_role = f" --role {role}" if role else ""
+        commands = [app.command_in(each, f"cab approve --meeting {items.day}{in_role}") for each in namespaces]
         msg = f"no change waits in the current namespace, {app.namespace}: name the stack"
         raise CliError("\n  ".join([f"{msg}:", *(command + selected for command in commands)]))
 

@@ -1,6 +1,7 @@
 """``change submit``, ``review``, ``hold``, ``cancel``, ``regularize``, and ``wait``: commands for existing changes."""
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from datetime import timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
@@ -11,28 +12,27 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass, Incident, IncidentSeverity, ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Condition, find
-from lockflight.api.environment import Environment
-from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command
-from lockflight.cli.objects import edit, first_problem, get, signed_entry, wait_for
+from lockflight.cli.decide import own_role_option
+from lockflight.cli.objects import edit, first_problem, get, wait_for
 from lockflight.cli.options import (
     RoleType,
     change_argument,
     comment_option,
     complete_changes,
     confirm,
-    role_option,
     timeout_option,
     yes_option,
 )
 from lockflight.cli.stack_objects import zone_of_stack
-from lockflight.insight.decisions import drift_of_record, review_fields
 from lockflight.insight.views.drift import drift_lines
 from lockflight.operations import changes
+from lockflight.operations.decisions import Assessment, Decider, change_of
+from lockflight.operations.matters import REVIEW
 from lockflight.policy.changes.story import story_of
 
 
@@ -69,7 +69,7 @@ def answer(app: App, *, change: str, comment: str) -> None:
 
 @click.command(cls=Command)
 @change_argument
-@role_option
+@own_role_option
 @click.option(
     "--outcome", required=True, type=click.Choice([o.value for o in ReviewOutcome]), help="Outcome of the change."
 )
@@ -89,7 +89,7 @@ def review(
     app: App,
     *,
     change: str,
-    role: str,
+    role: str | None,
     outcome: str,
     summary: str,
     accepts: Sequence[str],
@@ -101,33 +101,27 @@ def review(
     You cannot review a change that you requested, edited, or carried out. An emergency change closes once all
     skipped checks have been made up for, or accepted in a role that may ratify it.
     """
-    change_request = get(app, ChangeRequest, change)
-    if change_request.status.phase is not ChangePhase.REVIEW:
-        state = change_request.status.phase or ChangePhase.NEW
-        problem = "it has ended" if state.ended else "it can only be reviewed after it was carried out (phase Review)"
-        msg = f"change {change} is {state}: {problem}"
+    decider = Decider(app)
+    matter = decider.read(CHANGE_REQUEST, change, REVIEW)
+    change_request = change_of(matter)
+    assessment = decider.check_review(matter, Assessment(ReviewOutcome(outcome), summary, role or "", accepts))
+    drift = decider.drift(change_request) if revert_drift else None
+    if revert_drift and drift is None:
+        msg = f"change {change} records no drift that is still there: leave out --revert-drift"
         raise CliError(msg)
-    drift = _drift_to_revert(app, change_request) if revert_drift else None
+    if drift is not None:
+        assessment = replace(assessment, drift=drift.digest, reverts=True)
     if not app.as_data:
         _show(change_request, zone_of_stack(app))
         for line in drift_lines(drift) if drift else ():
             output.line(f"to revert: {line}", 2)
-    if not confirm(app, f"Review {change} as {role}: {outcome}?", yes=yes):
+    if not confirm(app, f"Review {change} as {assessment.role}: {outcome}?", yes=yes):
         output.note(f"{change}: nothing was changed")
         return
-    fields = review_fields(role, outcome, summary, accepts, drift.digest if drift else None)
-    entry = signed_entry(app, change_request.metadata.generation, **fields)
-    written = app.api.append(CHANGE_REQUEST, app.namespace, change, "review", entry)
-    output.show_object(app, written, CHANGE_REQUEST.plural, f"reviewed as {role} by {entry['by']}: {outcome}")
-
-
-def _drift_to_revert(app: App, record: ChangeRequest) -> DriftStatus:
-    """Raises CliError if the change records no drift that is still there."""
-    drift = drift_of_record(record, get(app, Environment, record.spec.environments[0]))
-    if drift is None:
-        msg = f"change {record.metadata.name} records no drift that is still there: leave out --revert-drift"
-        raise CliError(msg)
-    return drift
+    written = decider.record(matter, change_request.metadata.generation, assessment.fields())
+    output.show_object(
+        app, written, CHANGE_REQUEST.plural, f"reviewed as {assessment.role} by {decider.name}: {outcome}"
+    )
 
 
 def _show(change: ChangeRequest, zone: ZoneInfo | None) -> None:

@@ -1,40 +1,32 @@
 """``approve``, ``reject``, ``withdraw``, ``rule``, ``sign-off``, and ``delegate``: decisions, and deputies for them."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cache, partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 from zoneinfo import ZoneInfo
 
 import click
 import yaml
 
-from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import Reason
 from lockflight.api.delegation import Delegation, DelegationSpec
-from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import (
+    BY_NAME,
     CHANGE_REQUEST,
-    CHANGE_SYSTEM,
     DELEGATION,
-    ENVIRONMENT,
-    FREEZE_WINDOW,
     PROMOTION,
-    RELEASE_CALENDAR,
-    STANDARD_CHANGE,
+    RULE_MODELS,
     Kind,
 )
+from lockflight.api.kinds import Rule as Rule
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.api.standardchange import StandardChange
 from lockflight.cli import output, views
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import CliError, Command, Group
-from lockflight.cli.objects import create, edit, first_problem, get, parse, signed_entry
+from lockflight.cli.objects import create, edit, first_problem, parse
 from lockflight.cli.options import (
     RoleType,
     behalf_option,
@@ -44,41 +36,28 @@ from lockflight.cli.options import (
     confirm,
     parse_moment,
     promotion_argument,
-    role_option,
     yes_option,
 )
-from lockflight.cli.stack_objects import readable_objects, zone_of_stack
-from lockflight.insight.decisions import Choice, comment_with_condition, decision_fields
+from lockflight.cli.stack_objects import zone_of_stack
+from lockflight.insight.decisions import Choice, comment_with_condition
+from lockflight.operations.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
+from lockflight.operations.errors import InputError
+from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.gates.rules import changes_since_approval
-from lockflight.policy.terms.persons import Kind as NameKind
-from lockflight.policy.terms.persons import persons_of
 
 F = TypeVar("F", bound=Callable[..., Any])
 Decision = Choice
-Rule = Environment | FreezeWindow | ReleaseCalendar | StandardChange | ChangeSystem
 
-_VERBS: Final[dict[Decision, str]] = {
-    "Approved": "approve",
-    "Rejected": "reject",
-    "Withdrawn": "withdraw from",
-    "Deferred": "defer",
-}
-_RULES: Final[dict[Kind, type[Rule]]] = {
-    ENVIRONMENT: Environment,
-    FREEZE_WINDOW: FreezeWindow,
-    RELEASE_CALENDAR: ReleaseCalendar,
-    STANDARD_CHANGE: StandardChange,
-    CHANGE_SYSTEM: ChangeSystem,
-}
-_RULE_KINDS: Final = {word: kind for kind in _RULES for word in (kind.name.lower(), kind.plural, kind.short)}
+_RULE_KINDS: Final = [BY_NAME[model.__name__] for model in RULE_MODELS]
 
 
 @dataclass(frozen=True, slots=True)
 class DecisionOptions:
     """Options of a decision."""
 
-    role: str
+    role: str | None
+    """None: the caller's only role that counts."""
     comment: str | None
     yes: bool
     on_behalf_of: str | None = None
@@ -93,7 +72,18 @@ class DecisionOptions:
         """The comment, which begins with the condition if there is one."""
         return comment_with_condition(self.condition, self.comment)
 
+    def vote(self, decision: Decision) -> Vote:
+        """The decision with these options."""
+        comment, condition = self.comment or "", self.condition or ""
+        return Vote(decision, self.role or "", comment, condition, self.confirms, self.on_behalf_of)
 
+
+own_role_option = click.option(
+    "--role", type=RoleType(), help="Role in which you decide. [default: your only role that counts here]"
+)
+_reason_option = click.option(
+    "--comment", "--reason", "comment", metavar="TEXT", help="Reason, kept permanently. Asked for if it is missing."
+)
 condition_option = click.option(
     "--condition", metavar="TEXT", help="Approve under this condition. Nothing starts until it is confirmed."
 )
@@ -114,7 +104,14 @@ class Subject:
     digest: str
     """The digest of the plan or rule, to which the decision is bound."""
     show: Callable[[], None]
-    field: str = "approvals"
+    field: str = APPROVALS
+    decider: Decider | None = None
+    matter: Matter | None = None
+
+    def read(self, app: App) -> tuple[Decider, Matter]:
+        """Who decides, and the object behind what is shown. Raises CliError."""
+        decider = self.decider or Decider(app)
+        return decider, self.matter or decider.read(self.kind, self.name, self.field)
 
 
 def decide(
@@ -126,35 +123,44 @@ def decide(
     question: str,
     result: str | None = None,
 ) -> Manifest | None:
-    """Show the object, ask, and append the decision. None if the user declines."""
-    _check_plan(app, subject, options)
+    """Check the decision, show the object, ask, and append the decision. None if the user declines."""
+    decider, matter = subject.read(app)
+    vote = decider.check(matter, options.vote(decision))
+    _check_plan(app, subject, options, is_relay=decider.is_program(matter))
+    if not vote.lacks_reason:
+        require_valid(vote.errors)
     if not app.as_data:
         subject.show()
-    if not confirm(app, f"{question} as {options.role}, plan {output.short(subject.digest)}?", yes=options.yes):
+    if vote.lacks_reason:
+        vote = _with_reason(app, vote, yes=options.yes)
+    if not confirm(app, f"{question} as {vote.role}, plan {output.short(subject.digest)}?", yes=options.yes):
         output.note(f"{subject.name}: nothing was changed")
         return None
-    fields = decision_fields(
-        options.role, decision, subject.digest, options.text, options.on_behalf_of, options.confirms
-    )
-    entry = signed_entry(app, subject.generation, **fields)
-    written = app.api.append(subject.kind, app.namespace, subject.name, subject.field, entry)
+    written = decider.record(matter, subject.generation, vote.fields(subject.digest))
     if not app.as_data:
-        on_behalf_text = f" for {options.on_behalf_of}" if options.on_behalf_of else ""
-        message = (
-            f"{result or decision.lower()} as {options.role} by {entry['by']}{on_behalf_text}, plan {subject.digest}"
-        )
+        who = f"{decider.name} for {vote.on_behalf_of}" if vote.on_behalf_of else decider.name
+        message = f"{result or decision.lower()} as {vote.role} by {who}, plan {subject.digest}"
         output.show_object(app, written, subject.kind.plural, message)
     return written
 
 
-def _is_relay(app: App) -> bool:
-    persons = persons_of(readable_objects(app, Environment, app.namespace))
-    return persons.identify(app.api.whoami().user).kind is NameKind.PROGRAM
+def _with_reason(app: App, vote: Vote, *, yes: bool) -> Vote:
+    """Ask for the reason of a rejection. Raises InputError if there is none, except for a script."""
+    if yes:
+        # Released scripts give none. If they failed, what they reject could still be approved.
+        output.note("a rejection needs a reason, and this one is recorded without: add --comment REASON next time")
+        return vote
+    if not app.terminal():
+        msg = "A rejection needs a reason, which the team reads: add --comment REASON"
+        raise InputError(msg)
+    vote = replace(vote, comment=click.prompt("Reason (the team reads it)").strip())
+    require_valid(vote.errors)
+    return vote
 
 
-def _check_plan(app: App, subject: Subject, options: DecisionOptions) -> None:
+def _check_plan(app: App, subject: Subject, options: DecisionOptions, *, is_relay: bool) -> None:
     """Raises CliError if the decision is about another plan, or if a relay does not say which one it is about."""
-    if options.plan is None and options.on_behalf_of and _is_relay(app):
+    if options.plan is None and options.on_behalf_of and is_relay:
         msg = (
             f"a relay must name the plan that {options.on_behalf_of} decided on: give --plan with the value that "
             "status.planDigest had then"
@@ -170,17 +176,18 @@ def _check_plan(app: App, subject: Subject, options: DecisionOptions) -> None:
 
 def decide_on_changes(app: App, changes: Sequence[str], decision: Decision, options: DecisionOptions) -> None:
     """Decide on each change. After an error, continues with the others. Raises CliError if any failed."""
-    failed: list[CliError] = []
+    if not options.vote(decision).lacks_reason:
+        require_valid(options.vote(decision).errors)
+    failed: list[CliError | InputError] = []
     results: list[Manifest] = []
-    zone = cache(partial(zone_of_stack, app))
+    decider, zone = Decider(app), cache(partial(zone_of_stack, app))
     for name in dict.fromkeys(changes):
         try:
-            question = f"{_VERBS[decision].capitalize()} {name}"
-            written = decide(app, _change(app, name, decision, zone), decision, options, question=question)
-        except CliError as problem:
-            failed.append(problem)
+            written = _decide_on_change(app, _change(app, decider, name, decision, zone), decision, options)
+        except (CliError, InputError) as error:
+            failed.append(error)
             if len(changes) > 1:
-                output.note(f"{name}: {problem.message}")
+                output.note(f"{name}: {error.message}")
             continue
         if written is not None:
             results.append(written)
@@ -193,34 +200,30 @@ def decide_on_changes(app: App, changes: Sequence[str], decision: Decision, opti
         raise CliError(msg)
 
 
-def _check_not_deferred(app: App, change: ChangeRequest) -> None:
-    """Raises CliError for another deferral: a person has few entries per generation, and needs one to approve."""
-    user = app.api.whoami().user
-    own = [entry for entry in change.status.approvals if entry.by == user and not entry.on_behalf_of]
-    if own and own[-1].choice == "Deferred" and own[-1].generation == change.metadata.generation:
-        msg = f"nothing was recorded, because your deferral still stands: {own[-1].comment}"
-        raise CliError(msg)
+def _decide_on_change(app: App, subject: Subject, decision: Decision, options: DecisionOptions) -> Manifest | None:
+    if decision == APPROVED and subject.matter is not None and subject.matter.is_ratification:
+        return decide(app, subject, decision, options, question=f"Ratify {subject.name}", result="ratified")
+    return decide(app, subject, decision, options, question=f"{VERBS[decision].capitalize()} {subject.name}")
 
 
-def _change(app: App, name: str, decision: Decision, zone: Callable[[], ZoneInfo | None]) -> Subject:
-    change = get(app, ChangeRequest, name)
-    status, generation = change.status, change.metadata.generation
-    if status.plan_digest is None or status.observed_generation != generation:
-        problem = status.waits_for or "the operator has not planned this generation yet"
-        msg = f"change {name} has no plan to {_VERBS[decision]}: {problem}; check {app.command(f'diff {name}')}"
-        raise CliError(msg)
-    if decision == "Deferred":
-        _check_not_deferred(app, change)
+def _subject(decider: Decider, matter: Matter, show: Callable[[], None]) -> Subject:
+    generation = matter.subject.metadata.generation
+    return Subject(matter.kind, matter.name, generation, matter.digest or "", show, matter.field, decider, matter)
+
+
+def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Callable[[], ZoneInfo | None]) -> Subject:
+    matter = decider.read(CHANGE_REQUEST, name, APPROVALS)
+    change = change_of(matter)
 
     def show() -> None:
         views.show_change_diff(views.read_change_diff(app, change), zone())
-        for statement in (status.missing_statements or ()) if decision == "Approved" else ():
+        for statement in (change.status.missing_statements or ()) if decision == APPROVED else ():
             output.note(f"{name} is not complete, and an edit voids your approval: {statement.message}")
-        for each in status.unmet_conditions or ():
+        for each in change.status.unmet_conditions or ():
             output.line(f"condition {each.index} of {each.by} ({each.role}), not confirmed yet: {each.text}")
         click.echo()
 
-    return Subject(CHANGE_REQUEST, name, generation, status.plan_digest, show)
+    return _subject(decider, matter, show)
 
 
 def _unchanged(command: F) -> F:
@@ -230,8 +233,8 @@ def _unchanged(command: F) -> F:
 def _on_changes(name: str, decision: Decision, text: str) -> click.Command:
     @click.command(name, cls=Command, help=text)
     @changes_argument
-    @role_option
-    @comment_option
+    @own_role_option
+    @(_reason_option if decision == REJECTED else comment_option)
     @(condition_option if decision == "Approved" else _unchanged)
     @behalf_option
     @_plan_option
@@ -247,16 +250,16 @@ def _on_changes(name: str, decision: Decision, text: str) -> click.Command:
 approve = _on_changes(
     "approve",
     "Approved",
-    "Approve changes.\n\nShows exactly what would be applied, and asks. The approval binds to the plan shown: if that "
-    "changed meanwhile, the API server refuses it.",
+    "Approve changes, or ratify emergencies.\n\nShows exactly what would be applied, and asks. The approval binds to "
+    "the plan shown: if that changed meanwhile, the API server refuses it.",
 )
-reject = _on_changes("reject", "Rejected", "Reject changes; a rejection is final.")
+reject = _on_changes("reject", "Rejected", "Reject changes, with a reason; a rejection is final.")
 withdraw = _on_changes("withdraw", "Withdrawn", "Withdraw your approval of changes.")
 
 
 @click.command("confirm", cls=Command)
 @change_argument
-@role_option
+@own_role_option
 @click.option(
     "--only", type=click.IntRange(min=0), metavar="NUMBER", help="Confirm only the condition with this number."
 )
@@ -266,29 +269,27 @@ withdraw = _on_changes("withdraw", "Withdrawn", "Withdraw your approval of chang
 @yes_option
 @command_options
 @pass_app
-def confirm_conditions(app: App, /, *, change: str, role: str, only: int | None, **given: Any) -> None:
+def confirm_conditions(app: App, /, *, change: str, role: str | None, only: int | None, **given: Any) -> None:
     """Confirm that the conditions of a change's approvals are met.
 
     Shows the change and its conditions, and asks. You need the role in which they were set. A confirmation is also
     your approval of the plan shown.
     """
-    unmet = get(app, ChangeRequest, change).status.unmet_conditions or ()
-    chosen = [each for each in unmet if each.role == role and only in (None, each.index)]
-    if not chosen:
-        others = "; ".join(f"number {each.index} for role {each.role}: {each.text}" for each in unmet)
-        msg = f"change {change} has no such condition to confirm: {f'it has {others}' if others else 'none is open'}"
-        raise CliError(msg)
-    subject = _change(app, change, "Approved", partial(zone_of_stack, app))
-    options = DecisionOptions(role, confirms=[each.index for each in chosen], **given)
+    subject = _change(app, Decider(app), change, APPROVED, partial(zone_of_stack, app))
+    decider, matter = subject.read(app)
+    options = DecisionOptions(role, **given)
+    role = role or decider.confirming_role(matter, options.on_behalf_of, only)
+    chosen = conditions_to_confirm(matter, role, only)
+    options = replace(options, role=role, confirms=[each.index for each in chosen])
     question = f"Confirm {list_conditions(chosen)}, and approve {change}"
-    written = decide(app, subject, "Approved", options, question=question, result="confirmed")
+    written = decide(app, subject, APPROVED, options, question=question, result="confirmed")
     if app.as_data and written is not None:
         output.show_data(app, written)
 
 
 @click.group(cls=Group)
 def rule() -> None:
-    """Approve the rules themselves: environments, calendars, edited freezes, and standard changes.
+    """Approve the rules themselves: environments, calendars, edited freezes, standard changes, and ticket systems.
 
     Rules for all stacks are in the operator's namespace: -n lockflight-system.
     """
@@ -302,9 +303,9 @@ class _RuleType(click.ParamType[tuple[Kind, str]]):
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> tuple[Kind, str]:
         """Parse kind and name."""
         kind_name, slash, name = str(value).partition("/")
-        kind = _RULE_KINDS.get(kind_name.lower())
+        kind = next((k for k in _RULE_KINDS if kind_name.lower() in (k.name.lower(), k.plural, k.short)), None)
         if kind is None or not slash or not name:
-            allowed = ", ".join(f"{kind.short}/NAME" for kind in _RULES)
+            allowed = ", ".join(f"{kind.short}/NAME" for kind in _RULE_KINDS)
             self.fail(f"{value!r} is not a rule: write {allowed}", param, ctx)
         return kind, name
 
@@ -312,14 +313,14 @@ class _RuleType(click.ParamType[tuple[Kind, str]]):
 def _on_rule(name: str, decision: Decision, text: str) -> None:
     @rule.command(name, help=text)
     @click.argument("which", metavar="KIND/NAME", type=_RuleType())
-    @role_option
-    @comment_option
+    @own_role_option
+    @(_reason_option if decision == REJECTED else comment_option)
     @yes_option
     @command_options
     @pass_app
     def command(app: App, /, *, which: tuple[Kind, str], **given: Any) -> None:
         subject = _rule(app, *which)
-        question = f"{_VERBS[decision].capitalize()} {subject.kind.short} {subject.name}"
+        question = f"{VERBS[decision].capitalize()} {subject.kind.short} {subject.name}"
         written = decide(app, subject, decision, DecisionOptions(**given), question=question)
         if app.as_data and written is not None:
             output.show_data(app, written)
@@ -340,13 +341,10 @@ _on_rule("withdraw", "Withdrawn", "Withdraw your approval of a rule.")
 
 
 def _rule(app: App, kind: Kind, name: str) -> Subject:
-    rule_object: Rule = parse(_RULES[kind], app.api.get(kind, app.namespace, name))  # type: ignore[type-var]
+    decider = Decider(app)
+    matter = decider.read(kind, name, APPROVALS)
+    rule_object = cast("Rule", matter.subject)
     meta, status = rule_object.metadata, rule_object.status
-    if status.plan_digest is None or status.observed_generation != meta.generation:
-        problem = "the operator has not processed its latest version, or it needs no approval"
-        command = f"kubectl -n {app.namespace} describe {kind.short} {name}"
-        msg = f"{kind.short} {name} cannot be decided on: {problem}; see {command}"
-        raise CliError(msg)
 
     def show() -> None:
         output.heading(f"{rule_object.kind} {meta.namespace}/{meta.name}")
@@ -365,12 +363,12 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
         for text in yaml.safe_dump(rule_object.spec.dump(), sort_keys=False, allow_unicode=True).splitlines():
             output.line(text, 2)
 
-    return Subject(kind, name, meta.generation, status.plan_digest, show)
+    return _subject(decider, matter, show)
 
 
 @click.command("sign-off", cls=Command)
 @promotion_argument
-@role_option
+@own_role_option
 @click.option(
     "--reject",
     "refuse",
@@ -396,32 +394,16 @@ def sign_off(app: App, /, *, promotion: str, refuse: bool, revoke: bool, **given
     decision: Decision = "Withdrawn" if revoke else "Rejected" if refuse else "Approved"
     verb = {"Approved": "Sign off", "Rejected": "Reject", "Withdrawn": "Withdraw your sign-off of"}[decision]
     result = "signed off" if decision == "Approved" else None
-    subject = _promotion(app, promotion, decision)
+    decider = Decider(app)
+    matter = decider.read(PROMOTION, promotion, SIGN_OFFS)
+    subject = _subject(decider, matter, partial(_show_promotion, cast("Promotion", matter.subject)))
     written = decide(app, subject, decision, DecisionOptions(**given), question=f"{verb} {promotion}", result=result)
     if app.as_data and written is not None:
         output.show_data(app, written)
 
 
-def _promotion(app: App, name: str, decision: Decision) -> Subject:
-    promotion = get(app, Promotion, name)
-    phase, plan = promotion.status.phase or Phase.WAITING, promotion.status.plan
-    is_too_late = phase is Phase.SUCCEEDED and decision != "Approved"
-    if (phase.final and not is_too_late) or plan is None:
-        problem = "it has ended" if phase.final else "nothing is planned yet"
-        msg = f"promotion {name} is {phase.value}: {problem}; see {app.command(f'why {name}')}"
-        raise CliError(msg)
-    return Subject(
-        PROMOTION,
-        name,
-        promotion.metadata.generation,
-        plan.digest,
-        lambda: _show_promotion(promotion, phase),
-        "signOffs",
-    )
-
-
-def _show_promotion(promotion: Promotion, phase: Phase) -> None:
-    status = promotion.status
+def _show_promotion(promotion: Promotion) -> None:
+    status, phase = promotion.status, promotion.status.phase or Phase.WAITING
     output.heading(f"{promotion.metadata.name}: {phase.value}")
     output.line(f"release {promotion.spec.release_ref.name}, digest {output.short(status.release_digest)}", 2)
     output.line(f"environment {promotion.spec.environment_ref.name}", 2)

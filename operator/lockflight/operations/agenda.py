@@ -67,8 +67,7 @@ class ServerListing:
 def read_agenda(objects: Listing, stacks: Sequence[str], root: str, day: date, zone: ZoneInfo) -> Agenda:
     """The agenda of these stacks for a day. The rules in ``root`` apply to all stacks, so they are on every agenda."""
     changes = read_histories(objects, objects.all(ChangeRequest, stacks))
-    with_root = stacks if ALL_NAMESPACES in stacks else list(dict.fromkeys((*stacks, root)))
-    rules: list[Rule] = [rule for model in RULE_MODELS for rule in objects.all(model, with_root)]  # type: ignore[type-var]
+    rules = rules_of(objects, stacks, root)
     return agenda(changes, rules, day, zone)
 
 
@@ -92,3 +91,9 @@ def read_histories(objects: Listing, changes: Sequence[ChangeRequest]) -> list[C
 
     past = Past(read(ChangeRequest), read(Promotion), read(Release))
     return [with_history(change, past, unread) if lacks_history(change) else change for change in changes]
+
+
+def rules_of(objects: Listing, stacks: Sequence[str], root: str) -> list[Rule]:
+    """The rules of every kind that apply to these stacks."""
+    with_root = stacks if ALL_NAMESPACES in stacks else list(dict.fromkeys((*stacks, root)))
+    return [rule for model in RULE_MODELS for rule in objects.all(model, with_root)]  # type: ignore[type-var]

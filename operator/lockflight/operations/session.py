@@ -41,6 +41,9 @@ class ObjectApi(Protocol):
     def whoami(self) -> User:
         """The authenticated or impersonated user."""
 
+    def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:
+        """Whether the person has a permission in Lockflight's API group."""
+
     def lease(self, namespace: str, name: str) -> Manifest:
         """A Lease. Raises NotFoundError."""
 

@@ -1,7 +1,7 @@
-"""Sends a person's decision with that person's credentials, once, and for exactly the plan that was shown."""
+"""Reads a person's decision from a form, and sends it once, with that person's credentials."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 from weakref import WeakValueDictionary
@@ -9,21 +9,24 @@ from weakref import WeakValueDictionary
 from aiohttp import web
 from multidict import MultiDictProxy
 
-from lockflight.api.change_records import Review
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Decision
-from lockflight.api.kinds import PROMOTION, Kind
-from lockflight.api.promotion import Promotion
-from lockflight.insight.decisions import DEFERRED, comment_with_condition, decision_fields
-from lockflight.insight.population import signed
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import Kind
+from lockflight.api.release import Release
+from lockflight.insight.decisions import DEFERRED
+from lockflight.operations.decisions import MAX_COMMENT as MAX_COMMENT
+from lockflight.operations.decisions import Decider, Vote, is_repeated, require_unchanged
+from lockflight.operations.errors import InputError
+from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, Decidable, Matter, release_name
 from lockflight.policy.changes.lifecycle import DecisionRequest
 from lockflight.ports.errors import GoneError, RefusedError
+from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit
 
-DECISIONS: Final = ("Approved", "Rejected", DEFERRED)
-MAX_COMMENT: Final = 1024
+DECISIONS: Final = (APPROVED, REJECTED, DEFERRED)
+"""What can be decided on many changes at once."""
 INCOMPLETE: Final = "The form is incomplete: go back, reload the page, and decide again."
-_PLAN_CHANGED: Final = "the plan has changed since you read it: look again"
 _SENDING: Final = WeakValueDictionary[tuple[str, ...], asyncio.Lock]()
 """By person and object. A double click sends two requests at once, and the second has to see the first one's entry."""
 
@@ -36,6 +39,8 @@ class Panel:
     reason: str = ""
     asked: tuple[str, ...] = ()
     """All roles whose decision is missing."""
+    refusal: str | None = None
+    """Why the person cannot approve in spite of the role, and can only reject or defer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,22 +56,19 @@ class Given:
     confirms: tuple[int, ...] = ()
 
     @property
+    def vote(self) -> Vote:
+        """The decision, without what it is bound to."""
+        return Vote(self.decision, self.role, self.comment, self.condition, self.confirms)
+
+    @property
     def text(self) -> str:
         """The comment as it is stored."""
-        return comment_with_condition(self.condition, self.comment) or ""
+        return self.vote.text
 
     @property
     def errors(self) -> dict[str, str]:
         """What is wrong, by field."""
-        if self.condition and self.decision != "Approved":
-            return {"condition": "Only an approval can have a condition. Remove it, or approve."}
-        if not self.comment and self.decision == "Rejected":
-            return {"comment": "A rejection needs a reason. The team reads it."}
-        if not self.comment and self.decision == DEFERRED:
-            return {"comment": "Say what has to happen first. The team reads it."}
-        if len(self.text) > MAX_COMMENT:
-            return {"comment": f"The comment is longer than {MAX_COMMENT} characters: shorten it."}
-        return {}
+        return self.vote.errors
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,8 +84,18 @@ class Unsent:
         return cls({name: "\n".join(texts_of(form, name)) for name in form}, errors or {})
 
 
-async def panel(visit: Visit, namespace: str, requests: Iterable[DecisionRequest]) -> Panel:
-    """What to offer to the person. Raises PortError."""
+async def matter_of(visit: Visit, subject: Decidable, field: str) -> Matter:
+    """An object that was just read, with what else decides who may decide on it. Raises PortError."""
+    stack = subject.metadata.namespace
+    objects = await visit.objects((stack,))
+    release = objects.get(Release, stack, release_name(subject) or "")
+    return Matter(subject, field, release, objects.all(Environment, (stack, visit.site.root)), visit.persons)
+
+
+async def panel(
+    visit: Visit, namespace: str, requests: Iterable[DecisionRequest], matter: Matter | None = None
+) -> Panel:
+    """What to offer to the person. With ``matter``, also whether an approval would be refused. Raises PortError."""
     open_requests = list(requests)
     names = tuple(dict.fromkeys(row.role for row in open_requests))
     if not open_requests:
@@ -92,43 +104,39 @@ async def panel(visit: Visit, namespace: str, requests: Iterable[DecisionRequest
     free = [row.role for row in open_requests if row.excludes(name, persons) is None]
     roles = tuple(await visit.person.roles(verb, namespace, free))
     if roles:
-        return Panel(roles, asked=names)
+        refusal = await _refusal(visit, matter, Vote(APPROVED, roles[0])) if matter else None
+        return Panel(roles, asked=names, refusal=refusal)
     reason = next((objection for row in open_requests if (objection := row.excludes(name, persons))), None)
     if reason is None and await visit.person.has_wildcard(verb, namespace):
         reason = "you are an administrator, and wildcards grant no role"
     return Panel((), reason or f"you do not have the role {' or '.join(names)}", names)
 
 
+async def withdrawal(visit: Visit, matter: Matter) -> Decision | None:
+    """The person's own approval, if it can be withdrawn. Raises PortError."""
+    own = matter.own_decision(visit.person.name)
+    if own is None or own.choice != APPROVED or await _refusal(visit, matter, Vote(WITHDRAWN, own.role)):
+        return None
+    return own
+
+
+async def _refusal(visit: Visit, matter: Matter, vote: Vote) -> str | None:
+    session = PageSession(visit, matter.subject.metadata.namespace)
+    return await session.run(lambda app: Decider(app).refusal(matter, vote))
+
+
 def own_decision(visit: Visit, change: ChangeRequest) -> Decision | None:
     """The person's last decision on the change as it is now, if it still stands."""
-    status = change.status
-    index = _last_of_person(visit, status.approvals)
-    if index is None or index in {each.index for each in status.uncounted_approvals or ()}:
-        return None
-    entry = status.approvals[index]
-    # A deferral outlasts a new plan, because the API server limits a person's entries per generation.
-    is_current = entry.choice == DEFERRED or entry.plan_digest == status.plan_digest
-    return (
-        entry if is_current and entry.generation == change.metadata.generation and entry.choice in DECISIONS else None
-    )
+    return Matter(change, APPROVALS).own_decision(visit.person.name)
 
 
-def _last_of_person(visit: Visit, entries: Sequence[Decision | Review], role: str | None = None) -> int | None:
-    own = (
-        index
-        for index, entry in enumerate(entries)
-        if entry.by == visit.person.name and not getattr(entry, "on_behalf_of", None) and role in (None, entry.role)
-    )
-    return max(own, default=None)
-
-
-def given(form: MultiDictProxy[Any], digest: str, generation: str) -> Given:
+def given(form: MultiDictProxy[Any], digest: str, generation: str, choices: Iterable[str] = DECISIONS) -> Given:
     """The decision in a form, for one of its objects. Raises HTTPBadRequest if it is incomplete."""
     role, decision = text_of(form, "role"), text_of(form, "decision")
-    if not role or decision not in DECISIONS or not digest:
+    if not role or decision not in choices or not digest:
         raise web.HTTPBadRequest(text=INCOMPLETE)
     comment, condition = text_of(form, "comment"), text_of(form, "condition")
-    confirms = tuple(map(generation_of, texts_of(form, "confirms"))) if decision == "Approved" else ()
+    confirms = tuple(map(generation_of, texts_of(form, "confirms"))) if decision == APPROVED else ()
     return Given(role, decision, comment, digest, generation_of(generation), condition, confirms)
 
 
@@ -149,62 +157,60 @@ def texts_of(form: MultiDictProxy[Any], name: str) -> list[str]:
     return [value.replace("\r\n", "\n").strip() for value in form.getall(name, []) if isinstance(value, str)]
 
 
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """What to append to a list in the status of an object."""
+
+    field: str
+    generation: int
+    """The one that was shown."""
+    fields: Mapping[str, Any]
+    check: Callable[[Decider, Matter], object] = lambda _decider, _matter: None
+    """Raises CliError if the entry is refused."""
+
+
 async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, given: Given) -> Mapping[str, Any]:
     """Append the decision, and return the object as the API server stored it. Raises PortError."""
-    fields = decision_fields(given.role, given.decision, given.digest, given.text, confirms=given.confirms)
-    return await append(visit, kind, namespace, name, field, given.generation, fields)
+    vote = given.vote
+    entry = Entry(
+        field, given.generation, vote.fields(given.digest), lambda decider, matter: decider.check(matter, vote)
+    )
+    return await append_once(visit, kind, namespace, name, entry)
 
 
 async def append(
     visit: Visit, kind: Kind, namespace: str, name: str, field: str, generation: int, fields: Mapping[str, Any]
 ) -> Mapping[str, Any]:
-    """Sign and append an entry, unless the person's last entry is the same and still counts. Raises PortError."""
-    person = visit.person
-    entry = signed(person.name, person.groups, generation, **fields)
-    lock = _SENDING.setdefault((person.name, kind.name, namespace, name), asyncio.Lock())
+    """Like ``append_once``, for an entry that only the API server checks."""
+    return await append_once(visit, kind, namespace, name, Entry(field, generation, fields))
+
+
+async def append_once(visit: Visit, kind: Kind, namespace: str, name: str, entry: Entry) -> Mapping[str, Any]:
+    """Check, sign, and append an entry, unless the person's last one is the same and counts. Raises PortError."""
+    lock = _SENDING.setdefault((visit.person.name, kind.name, namespace, name), asyncio.Lock())
+
+    def work(app: PageSession, matter: Matter) -> Mapping[str, Any]:
+        decider = Decider(app)
+        require_unchanged(matter, entry.generation, entry.fields.get("planDigest"))
+        entry.check(decider, matter)
+        return decider.record(matter, entry.generation, entry.fields)
 
     async def once() -> Mapping[str, Any]:
         async with lock:
-            current: Promotion | ChangeRequest | None
-            current = await (
-                person.get(Promotion, namespace, name)
-                if kind is PROMOTION
-                else person.get(ChangeRequest, namespace, name)
-            )
-            if current is None:
+            subject: Decidable | None = await visit.person.get(kind.model, namespace, name)  # type: ignore[type-var,assignment]
+            if subject is None:
                 msg = f"there is no {kind.name} {name} in {namespace}"
                 raise GoneError(msg)
-            if _is_repeated(visit, current, field, entry):
-                return current.dump()
-            written = await person.append(kind, namespace, name, field, entry)
-            visit.site.objects.put_written(kind, written)
-            return written
+            matter = await matter_of(visit, subject, entry.field)
+            if is_repeated(matter, visit.person.name, entry.generation, entry.fields):
+                return subject.dump()
+            try:
+                return await PageSession(visit, namespace).run(lambda app: work(app, matter))
+            except InputError as error:
+                raise RefusedError(error.message) from error
 
     # On a double click, the browser drops the first request, whose entry may be on its way.
     return await asyncio.shield(once())
-
-
-def _is_repeated(visit: Visit, obj: Promotion | ChangeRequest, field: str, entry: Mapping[str, Any]) -> bool:
-    """Raises RefusedError for a repetition about an earlier plan, which must not look as if it had been accepted."""
-    entries: Sequence[Decision | Review]
-    uncounted: Collection[int]
-    if isinstance(obj, Promotion):
-        entries, plan = obj.status.sign_offs, obj.status.plan.digest if obj.status.plan else None
-        uncounted = {each.index for each in obj.status.uncounted_sign_offs or ()}
-    elif field == "review":
-        entries, plan, uncounted = obj.status.review, None, ()
-    else:
-        entries, plan = obj.status.approvals, obj.status.plan_digest
-        uncounted = {each.index for each in obj.status.uncounted_approvals or ()}
-    index = _last_of_person(visit, entries, entry["role"])
-    if index is None or index in uncounted:
-        return False
-    last = {key: value for key, value in entries[index].dump().items() if value}
-    if {**last, "groups": None} != {**entry, "groups": None}:
-        return False
-    if (entry.get("planDigest"), entry["generation"]) != (plan, obj.metadata.generation):
-        raise RefusedError(_PLAN_CHANGED)
-    return True
 
 
 async def record(visit: Visit, kind: Kind, field: str, show: Callable[..., Awaitable[web.Response]]) -> web.Response:
@@ -213,7 +219,7 @@ async def record(visit: Visit, kind: Kind, field: str, show: Callable[..., Await
     """
     stack, name = visit.request.match_info["stack"], visit.request.match_info["name"]
     form = await visit.request.post()
-    decision = given(form, text_of(form, "digest"), text_of(form, "generation"))
+    decision = given(form, text_of(form, "digest"), text_of(form, "generation"), (*DECISIONS, WITHDRAWN))
     if decision.errors:
         return await show(visit, "", 422, Unsent.of(form, decision.errors))
     try:

@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from lockflight.adapters.api_client import MERGE_PATCH, KubeClient, path_of
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import (
     API_VERSION,
     CANARY,
@@ -31,13 +32,18 @@ from lockflight.api.kinds import BY_NAME, ENVIRONMENT, LIVING, PROMOTION, Kind
 from lockflight.api.notifier import Notifier
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.schema import METADATA_LIST, TOO_DEEP
+from lockflight.api.standardchange import StandardChange
 from lockflight.api.unreadable import advice
 from lockflight.operations.manifests import edit_patch
 from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 
-T = TypeVar("T", Environment, Release, Promotion, ChangeRequest, FreezeWindow, Delegation, Notifier, AuditRecord)
+T = TypeVar(
+    "T", Environment, Release, Promotion, ChangeRequest, FreezeWindow, Delegation, Notifier, AuditRecord,
+    ReleaseCalendar, StandardChange, ChangeSystem,
+)  # fmt: skip
 
 _RIGHTS_FOR: Final = timedelta(seconds=60)
 _PROMOTERS_FOR: Final = timedelta(minutes=10)
@@ -73,8 +79,9 @@ class Rights:
         asked_at, allowed = self._rights.get(right, (None, False))
         if asked_at is not None and self._now() - asked_at < _RIGHTS_FOR:
             return allowed
-        attributes = {"group": GROUP, "verb": right.verb, "resource": right.resource, "namespace": right.namespace,
-                      "name": right.name}  # fmt: skip
+        resource, _, subresource = right.resource.partition("/")
+        attributes = {"group": GROUP, "verb": right.verb, "resource": resource, "subresource": subresource,
+                      "namespace": right.namespace, "name": right.name}  # fmt: skip
         kind, about = "SelfSubjectAccessReview", dict[str, Any]()
         if self._user is not None:
             kind, about = "SubjectAccessReview", {"user": self._user, "groups": self._member}

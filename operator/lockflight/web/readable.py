@@ -111,6 +111,10 @@ class ReadableObjects:
         environment = next((e for e in stack if e.metadata.name == promotion.spec.environment_ref.name), None)
         return self._effective(environment, stack) if environment is not None else None
 
+    def rules_of(self, environment: Environment) -> EffectiveEnvironment:
+        """An environment with the baseline of its tier. As with ``rules_for``, show only what a person has to know."""
+        return self._effective(environment, self.all(Environment, (environment.metadata.namespace,)))
+
     def roles(self, namespace: str) -> list[str]:
         """All roles that decide something in a stack, including those that the baselines require."""
         stack = self.all(Environment, (namespace,))

@@ -15,6 +15,7 @@ from lockflight.operations.errors import AlreadyExistsError, CliError, Forbidden
 from lockflight.operations.manifests import Manifest
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError
 from lockflight.web.objects import WATCHED
+from lockflight.web.person import Right
 from lockflight.web.visit import Visit
 
 R = TypeVar("R")
@@ -96,6 +97,10 @@ class PersonApi:
     def whoami(self) -> _User:
         """The person."""
         return _User(self._person.name, self._person.groups)
+
+    def can_i(self, verb: str, resource: str, namespace: str, name: str) -> bool:
+        """Whether the person has a permission in Lockflight's API group."""
+        return self._wait(self._person.may(Right(verb, resource, namespace, name)))
 
     def lease(self, namespace: str, name: str) -> Manifest:
         """A Lease. Raises NotFoundError."""

@@ -5,13 +5,18 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.kinds import BY_NAME, PROMOTION, RELEASE, Rule
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.board import overview
 from lockflight.insight.views.change import subject
+from lockflight.insight.views.rule import rule_title
+from lockflight.operations.agenda import rules_of
+from lockflight.operations.matters import APPROVALS, Matter, asked_to_approve_rule
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_sign_off
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF
+from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 
@@ -26,6 +31,7 @@ class Task:
     title: str
     since: datetime | None
     is_ratification: bool = False
+    rule: Rule | None = None
 
     @property
     def what(self) -> str:
@@ -34,7 +40,14 @@ class Task:
 
     def link(self, visit: Visit) -> str:
         """The page to decide on."""
+        if self.rule is not None:
+            return rule_link(visit, self.rule)
         return visit.link("changes" if self.asked.verb == APPROVE else "sign-off", self.namespace, self.name)
+
+
+def rule_link(visit: Visit, rule: Rule) -> str:
+    """The page on which a rule is approved."""
+    return visit.link("rules", rule.metadata.namespace, BY_NAME[rule.kind].plural, rule.metadata.name)
 
 
 def tasks(objects: ReadableObjects, namespaces: Iterable[str]) -> Iterator[Task]:
@@ -62,10 +75,24 @@ def _to_sign_off(objects: ReadableObjects, promotion: Promotion) -> Iterator[Tas
         yield Task(request, meta.namespace, meta.name, title, promotion.status.verified_at)
 
 
+async def _rules_to_approve(visit: Visit, objects: ReadableObjects, namespaces: Iterable[str]) -> list[Task]:
+    """The rules that wait, without those whose approval the person is kept from as a developer. Raises PortError."""
+    rule_tasks = []
+    for rule in rules_of(objects, list(namespaces), visit.site.root):
+        meta, requests = rule.metadata, list(asked_to_approve_rule(rule))
+        releasing = [Right("create", kind.plural, meta.namespace) for kind in (RELEASE, PROMOTION)]
+        if requests and not (Matter(rule, APPROVALS).excludes_developers and await visit.person.may_each(releasing)):
+            title = rule_title(rule, visit.site.root)
+            rule_tasks += [Task(each, meta.namespace, meta.name, title, None, rule=rule) for each in requests]
+    return rule_tasks
+
+
 async def for_person(visit: Visit, objects: ReadableObjects, namespaces: Iterable[str]) -> list[Task]:
     """The decisions that the person can make now, the most urgent first. Raises PortError."""
     persons = objects.persons
-    open_ = [t for t in tasks(objects, namespaces) if not t.asked.excludes(visit.person.name, persons)]
+    selected = list(namespaces)
+    rule_tasks = await _rules_to_approve(visit, objects, selected) if selected else []
+    open_ = [t for t in (*tasks(objects, selected), *rule_tasks) if not t.asked.excludes(visit.person.name, persons)]
     own_roles = {
         (namespace, verb): await visit.person.roles(
             verb, namespace, (t.asked.role for t in open_ if (t.namespace, t.asked.verb) == (namespace, verb))

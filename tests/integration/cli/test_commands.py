@@ -77,7 +77,7 @@ def test_approvals_are_appended_for_the_plan_that_was_shown(world: World) -> Non
     ]
     assert "system:authenticated" in shown["approvals"][0]["groups"]
     refused = world.lockflight("carol", "approve", "chg-1", "--role", "cab", "--yes")
-    assert (refused.returncode, "cannot patch" in refused.stderr) == (1, True)
+    assert (refused.returncode, "you do not have the role cab" in refused.stderr) == (1, True)
 
 
 def test_labels_choose_changes_as_with_kubectl(world: World) -> None:
@@ -109,7 +109,7 @@ def test_nobody_approves_his_own_change(world: World) -> None:
     world.observe("lfchg", "chg-2", json.dumps({"status": plan}))
     refused = world.lockflight("joan", "approve", "chg-2", "--role", "cab", "--yes")
     assert refused.returncode == 1
-    assert "four eyes: joan created, requested, submitted or edited this" in refused.stderr
+    assert "you are the creator of the change, so you cannot approve" in refused.stderr
     assert len(refused.stderr.splitlines()) == 1
 
 

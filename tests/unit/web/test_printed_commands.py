@@ -22,7 +22,7 @@ class Elsewhere(FakeApi):
     namespace = "elsewhere"
 
     def may(self, user, groups, verb, resource, namespace, name) -> bool:
-        return name == "cab"
+        return name in ("cab", "business")
 
     def put(self, manifest) -> None:
         is_record = manifest["kind"] == "AuditRecord"

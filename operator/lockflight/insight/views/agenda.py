@@ -14,6 +14,7 @@ from lockflight.insight.documents.model import Document, Facts, clean, document,
 from lockflight.insight.views.brief import history_beside_topics
 from lockflight.insight.views.change import conflicts, coverage_rows, dump_history, freezes, schedule_of, subject
 from lockflight.insight.views.drift import running_now
+from lockflight.insight.views.rule import rejection_of
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
@@ -64,7 +65,7 @@ def agenda(changes: Iterable[ChangeRequest], rules: Iterable[Rule], day: date, z
             for change in raised_changes
             if owes_ratification(change) or change.status.phase is ChangePhase.REVIEW
         ),
-        tuple(rule for rule in all_rules if rule.status.how_to_approve),
+        tuple(rule for rule in all_rules if rule.status.how_to_approve and not rejection_of(rule)),
         raised_changes,
         all_rules,
     )

@@ -16,6 +16,7 @@ from lockflight.insight.documents.model import Document, Section, document, sect
 from lockflight.insight.population import decider
 from lockflight.insight.ratifications import decision_words, describe_decision
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
+from lockflight.insight.views.rule import rejection_of
 from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.changes.lifecycle import roles_required
 
@@ -252,4 +253,6 @@ def _phase(subject: ChangeRequest | Rule) -> str:
     if isinstance(subject, ChangeRequest):
         phase = subject.status.phase or ChangePhase.NEW
         return _STATES.get(phase, phase.value.lower())
+    if rejection_of(subject):
+        return "rejected"
     return "waits for approval" if subject.status.how_to_approve else "in force"

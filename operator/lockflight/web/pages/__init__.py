@@ -39,6 +39,8 @@ PAGES: Final = (
     ("POST", "/changes/{stack}/{name}/drift", "review.accept_drift"),
     ("GET", "/sign-off/{stack}/{name}", "sign_off.show"),
     ("POST", "/sign-off/{stack}/{name}", "sign_off.decide"),
+    ("GET", "/rules/{stack}/{kind}/{name}", "rule.show"),
+    ("POST", "/rules/{stack}/{kind}/{name}", "rule.decide"),
     ("GET", "/releases/{stack}/{name}", "report.release"),
     ("GET", "/environments/{stack}/{name}", "report.environment"),
     ("GET", "/cab", "cab.show"),

@@ -18,6 +18,7 @@ from lockflight.insight.decisions import DEFERRED
 from lockflight.insight.documents.model import Document
 from lockflight.insight.views import agenda as view
 from lockflight.insight.views import brief
+from lockflight.insight.views import rule as rule_view
 from lockflight.insight.views.minutes import minutes_document
 from lockflight.operations.agenda import read_agenda, read_histories
 from lockflight.policy.calendar.meetings import Meeting, meetings
@@ -31,6 +32,7 @@ from lockflight.web import decisions
 from lockflight.web.decisions import Given, Unsent
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
+from lockflight.web.waiting import rule_link
 
 _AT_ONCE: Final = 6
 """Decisions that are sent at the same time."""
@@ -129,6 +131,8 @@ async def show(visit: Visit) -> web.Response:
         review=[c for c in agenda.to_review if not owes_ratification(c) and not c.spec.unauthorized],
         due=lambda change: min((debt.due_by for debt in open_debts(change)), default=None),
         rules=agenda.rules,
+        rule_view=rule_view,
+        rule_link=rule_link,
         all_rules=agenda.all_rules,
         roles=sorted({role for item in to_approve if item.together for role in item.roles}),
         command=f"lockflight cab agenda -A --meeting {agenda.day}",

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Final
 
 from aiohttp import web
@@ -14,15 +15,16 @@ from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.decisions import drift_of_record
+from lockflight.insight.ratifications import RATIFIED, decision_words
 from lockflight.insight.views import brief, measurements
 from lockflight.insight.views import change as view
 from lockflight.insight.views.agenda import HIGH_RISK, risk, topics_of
 from lockflight.insight.views.change import subject
 from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding_rows
 from lockflight.operations.agenda import read_histories
-from lockflight.policy.approvals.required import barred_from_reviewing
+from lockflight.operations.matters import APPROVALS, REVIEW, SETBACKS, Matter, actual_outcome, offered_outcomes
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
-from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_confirm, roles_required
+from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_confirm
 from lockflight.policy.terms.commands import review_command
 from lockflight.web import decisions, offers
 from lockflight.web.decisions import Unsent
@@ -36,8 +38,6 @@ OUTCOMES: Final = {
     ReviewOutcome.BACKED_OUT: "Backed out",
     ReviewOutcome.FAILED: "Failed",
 }
-_REVIEW: Final = "review"
-_USUAL_ROLE: Final = "cab"
 _MAX_PROMOTIONS: Final = 24
 """How many are read for one page."""
 
@@ -52,6 +52,9 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     material = await read(visit, change)
     environment = objects.get(Environment, stack, change.spec.environments[0])
     is_in_review = change.status.phase is ChangePhase.REVIEW
+    matter = await decisions.matter_of(visit, change, APPROVALS)
+    own_index = matter.last_index(visit.person.name)
+    fates = objects.fates(stacks).of_change(change) if is_in_review else ()
     return visit.page(
         "change.html",
         status=status,
@@ -71,11 +74,15 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         warnings=[] if is_in_review or change.status.used_by else _warnings(material),
         finding_headers=FINDING_HEADERS,
         findings=finding_rows(change, visit.zone),
-        panel=await decisions.panel(visit, stack, asked_to_approve(change, material.release)),
-        confirming=await decisions.panel(visit, stack, asked_to_confirm(change, material.release)),
+        panel=await decisions.panel(visit, stack, asked_to_approve(change, material.release), matter),
+        confirming=await decisions.panel(visit, stack, asked_to_confirm(change, material.release), matter),
         own=decisions.own_decision(visit, change),
+        withdrawal=await decisions.withdrawal(visit, matter) if _can_start(change) else None,
+        has_ratified=own_index is not None and decision_words(change)[own_index] == RATIFIED,
         ratifies=owes_ratification(change),
-        review=await _review_panel(visit, objects, change, material.release) if is_in_review else None,
+        review=await _review_panel(visit, objects, replace(matter, field=REVIEW)) if is_in_review else None,
+        setback=SETBACKS.get(actual_outcome(change)),
+        offered=offered_outcomes(change, fates),
         outcomes=OUTCOMES,
         debts=open_debts(change),
         acceptable=list(dict.fromkeys(debt.gate for debt in open_debts(change) if debt.gate in list(Bypass))),
@@ -110,14 +117,17 @@ async def find_change(visit: Visit) -> ChangeRequest:
     return change
 
 
-async def _review_panel(
-    visit: Visit, objects: ReadableObjects, change: ChangeRequest, release: Release | None
-) -> decisions.Panel:
-    """Any role may review, and RBAC cannot list them, so this asks for those that the stack's rules name."""
-    stack, barred = change.metadata.namespace, barred_from_reviewing(change, release)
-    roles = dict.fromkeys([*(need.role for need in roles_required(change.status)), _USUAL_ROLE, *objects.roles(stack)])
-    requests = [DecisionRequest(role, _REVIEW, 1, barred, frozenset()) for role in roles]
+async def _review_panel(visit: Visit, objects: ReadableObjects, matter: Matter) -> decisions.Panel:
+    stack = matter.subject.metadata.namespace
+    roles = dict.fromkeys([*matter.asked_roles, *objects.roles(stack)])
+    requests = [DecisionRequest(role, matter.policy.verb, 1, matter.barred, frozenset()) for role in roles]
     return await decisions.panel(visit, stack, requests)
+
+
+def _can_start(change: ChangeRequest) -> bool:
+    """Whether something may still start under it, so that withdrawing an approval has an effect."""
+    phase = change.status.phase
+    return phase is not None and phase is not ChangePhase.REVIEW and not phase.ended
 
 
 async def _may_accept_drift(visit: Visit, material: view.ChangeDiff) -> bool:

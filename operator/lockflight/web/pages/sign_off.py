@@ -3,23 +3,33 @@
 It uses no word of Kubernetes, and none of ours that people would have to learn.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import timedelta
+from typing import Final
 
 from aiohttp import web
 
-from lockflight.api.common import Tier
-from lockflight.api.environment import Environment
+from lockflight.api.common import parse_duration
+from lockflight.api.environment import Environment, Require
 from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.release import Release
-from lockflight.insight.decisions import DEFERRED
+from lockflight.api.release import Release, ReleaseType
+from lockflight.insight.views.headline import not_yet
+from lockflight.operations.matters import SIGN_OFFS
 from lockflight.policy.approvals.evidence import evidence_failed_by
 from lockflight.policy.approvals.failures import replaced_failures
-from lockflight.policy.changes.lifecycle import asked_to_sign_off
+from lockflight.policy.changes.automatic import higher_version_promoted
+from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_sign_off
 from lockflight.policy.environments.effective import upstream_environments
+from lockflight.policy.environments.settings import hold_in_force
+from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent
+from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
+
+_UNITS: Final = {"day": 86_400, "hour": 3600, "minute": 60, "second": 1}
 
 
 async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsent | None = None) -> web.Response:
@@ -33,12 +43,14 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
     objects = await visit.objects((stack,))
     effective = objects.rules_for(promotion)
     requests = list(asked_to_sign_off(promotion, effective, release, objects.persons)) if effective else []
+    matter = replace(await decisions.matter_of(visit, promotion, SIGN_OFFS), release=release)
     uncounted = {each.index: each.message for each in promotion.status.uncounted_sign_offs or ()}
     own = {
         n: e for n, e in enumerate(promotion.status.sign_offs) if objects.persons.same(e.by or "", visit.person.name)
     }
     not_counted = uncounted.get(max(own, default=-1))
     own_entries = [] if not_counted else list(own.values())
+    panel = await decisions.panel(visit, stack, requests, matter)
     return visit.page(
         "sign_off.html",
         status=status,
@@ -51,13 +63,17 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         url=environment.url(release.spec.application) if environment else None,
         checks=_checks(promotion, release),
         replaced=replaced_failures(release, (promotion,)),
-        following=_following(environment, objects.all(Environment, (stack,))) if environment else None,
+        still_needed=_still_needed(requests, panel.roles),
+        next_steps=_following(objects, promotion, release),
         waits=promotion.status.phase is Phase.AWAITING_SIGN_OFF,
-        panel=await decisions.panel(visit, stack, requests),
+        panel=panel,
+        withdrawal=await decisions.withdrawal(visit, matter)
+        if promotion.status.phase is Phase.AWAITING_SIGN_OFF
+        else None,
         answer=own_entries[-1] if own_entries else None,
         refused=refused,
         unsent=unsent or Unsent(),
-        others=[e for n, e in enumerate(promotion.status.sign_offs) if n not in own and e.choice == DEFERRED],
+        others=[entry for entry in not_yet(promotion) if entry not in own.values()],
         command=f"lockflight -n {stack} sign-off {name} --role ROLE",
     )
 
@@ -74,14 +90,65 @@ def _checks(promotion: Promotion, release: Release) -> list[str]:
     return list(dict.fromkeys(check.replace("-", " ") for check in checks))
 
 
-def _following(environment: Environment, stack: Sequence[Environment]) -> str | None:
-    """What happens after a yes, in one sentence."""
-    after = [e for e in stack if environment.metadata.name in upstream_environments(e, stack)]
-    if any(e.spec.tier is Tier.PRODUCTION for e in after):
-        return "After your yes, the change board decides when it goes into production."
-    return f"After your yes, it goes on to {after[0].metadata.name}." if after else None
+def _still_needed(requests: Sequence[DecisionRequest], own_roles: Sequence[str]) -> list[str]:
+    """Whose yes is missing after the person's own, which counts once."""
+    others = sum(each.missing for each in requests) - 1
+    if others < 1:
+        return []
+    if len(own_roles) != 1:
+        return [f"Your yes is not the only one that it needs: also {others} from others."]
+    missing = {each.role: each.missing - (each.role in own_roles) for each in requests}
+    parts = [f"{count} from {role}" for role, count in missing.items() if count]
+    return [f"Your yes is not the only one that it needs: also {' and '.join(parts)}."]
+
+
+def _following(objects: ReadableObjects, promotion: Promotion, release: Release) -> list[str]:
+    """What happens once the release is accepted, in a sentence or two for each environment that comes next."""
+    here, stack = promotion.spec.environment_ref.name, objects.all(Environment, (release.metadata.namespace,))
+    following = [objects.rules_of(each) for each in stack if here in upstream_environments(each, stack)]
+    sentences = []
+    for rules in (each for each in following if not each.spec.retired):
+        if _moves_by_itself(objects, rules, release):
+            sentences.append(f"Once it is accepted, it moves on to {rules.name}, unless something holds it back there.")
+        else:
+            sentences.append(f"Once it is accepted, the team can move it on to {rules.name}. It does not go by itself.")
+        # A hotfix may take a shorter way.
+        if release.spec.type is not ReleaseType.HOTFIX and (conditions := list(_conditions(rules, here))):
+            sentences.append(f"Before that, {', and '.join(conditions)}.")
+    return sentences
+
+
+def _moves_by_itself(objects: ReadableObjects, rules: EffectiveEnvironment, release: Release) -> bool:
+    """Whether it waits for that environment already, or the operator will promote it there."""
+    stack = (release.metadata.namespace,)
+    releases = [each for each in objects.all(Release, stack) if each.spec.application == release.spec.application]
+    there = [each for each in objects.all(Promotion, stack) if each.spec.environment_ref.name == rules.name]
+    own = [each.status.phase for each in there if each.spec.release_ref.name == release.metadata.name]
+    if release.hold or rules.problems or hold_in_force(rules, release.spec.application):
+        return False
+    if own:
+        return any(phase is None or not phase.final for phase in own)
+    return bool(rules.spec.auto_promote) and not higher_version_promoted(release, there, releases)
+
+
+def _conditions(rules: EffectiveEnvironment, here: str) -> Iterator[str]:
+    spec, others = rules.spec, [name for name in rules.promotes_from if name != here]
+    if others and spec.require is not Require.ANY:
+        yield f"it has to pass {' and '.join(others)}, too"
+    if spec.soak and parse_duration(spec.soak):
+        yield f"it has to have run here for {_duration_in_words(parse_duration(spec.soak))}"
+    if spec.change_control is not None:
+        yield "it needs an approved change"
+    if spec.calendar_ref is not None:
+        yield "the release calendar has to allow it"
+
+
+def _duration_in_words(duration: timedelta) -> str:
+    seconds = int(duration.total_seconds())
+    unit, length = next((unit, length) for unit, length in _UNITS.items() if seconds % length == 0)
+    return f"{seconds // length} {unit}" + ("" if seconds == length else "s")
 
 
 async def decide(visit: Visit) -> web.Response:
     """Send the answer."""
-    return await decisions.record(visit, PROMOTION, "signOffs", show)
+    return await decisions.record(visit, PROMOTION, SIGN_OFFS, show)

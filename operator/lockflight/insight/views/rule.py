@@ -1,0 +1,180 @@
+"""A rule for those who approve it: what would change compared with the approved version, in words."""
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final, get_args
+
+from pydantic import BaseModel
+
+from lockflight.api.changerequest import Approval
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import Rule
+from lockflight.api.standardchange import StandardChange
+from lockflight.policy.gates.rules import last_approved_spec
+
+NOT_SET: Final = "not set"
+_ABSENT: Final = object()
+_KINDS: Final = {
+    "Environment": "Environment",
+    "FreezeWindow": "Freeze",
+    "ReleaseCalendar": "Calendar",
+    "StandardChange": "Standard change",
+    "ChangeSystem": "Ticket system",
+}
+_LABELS: Final = {
+    "autoPromote": "Releases arrive automatically",
+    "cab.meetings": "Meetings of the board",
+    "cab.minLeadTime": "Time between raising a change and its start",
+    "calendarRef.name": "Calendar",
+    "changeControl.changeSystemRef.name": "Ticket system",
+    "changeControl.emergency.approvals": "Approvals of an emergency",
+    "changeControl.emergency.bypass": "Checks that an emergency may skip",
+    "changeControl.emergency.ratify": "Ratifications of an emergency",
+    "changeControl.normal.approvals": "Approvals of a normal change",
+    "changeControl.standard.catalog": "Approvals of a standard change's pattern",
+    "entry.evidence": "Evidence that a release needs",
+    "entry.requireWindow": "Only during a change window",
+    "exit.signOffs": "Sign-offs",
+    "exit.verification": "Checks after a deployment",
+    "governance.approvals": "Approvals of the rules themselves",
+    "lift.reason": "Lifted, because",
+    "override.approvals": "Approvals of an exception",
+    "pattern.applications": "Applications",
+    "pattern.environments": "Environments",
+    "pattern.kinds": "Kinds of objects that may change",
+    "pattern.maxRisk": "Highest risk",
+    "pattern.mayChange": "Values that may change",
+    "pattern.versionBump": "Largest step in the version",
+    "maxUses": "Most uses",
+    "promotesFrom": "Releases come from",
+    "secretRef.name": "Secret with the login",
+    "securityImpact": "Impact on security",
+    "soak": "Time that a release has to run before it comes here",
+    "url": "Address",
+}
+"""By path. Other settings are named after their fields."""
+_VERBATIM: Final = frozenset({"values", "extraFields"})
+"""Fields whose content is the user's own data."""
+
+_Path = tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """A setting that differs. Of a list of entries, ``old`` and ``new`` have only those that differ."""
+
+    label: str
+    old: tuple[str, ...]
+    new: tuple[str, ...]
+    meaning: str = ""
+    """From the reference. It also says what applies if it is not set."""
+
+    def __str__(self) -> str:
+        """The difference on one line."""
+        old, new = "; ".join(self.old), "; ".join(self.new)
+        if not old:
+            return f"{self.label}: {new}"
+        return f"{self.label}: {new} instead of {old}" if new else f"{self.label}: no longer {old}"
+
+
+def rule_title(rule: Rule, root: str) -> str:
+    """Such as "Freeze year-end". ``root`` is the operator's namespace."""
+    if isinstance(rule, StandardChange):
+        return f"{_KINDS[rule.kind]}: {rule.spec.title}"
+    if isinstance(rule, Environment) and rule.metadata.namespace == root:
+        return f"Minimum rules for tier {rule.spec.tier.value}"
+    return f"{_KINDS[rule.kind]} {rule.metadata.name}"
+
+
+def rejection_of(rule: Rule) -> Approval | None:
+    """The entry that has rejected the current version."""
+    current = ("Rejected", rule.metadata.generation, rule.status.plan_digest)
+    entries = rule.status.approvals
+    return next((each for each in entries if (each.decision, each.generation, each.plan_digest) == current), None)
+
+
+def changed_settings(rule: Rule) -> list[Setting]:
+    """What differs from the last approved version; everything if there is none."""
+    # What an approval would cover. For a baseline, that is more than its spec.
+    content = last_approved_spec(rule, None, approved=True, digest=rule.status.plan_digest)
+    old, new = json.loads(rule.status.approved_spec or "{}"), json.loads(content or "{}")
+    order = list(rule.spec.dump())
+    differences = sorted(
+        _differences(old, new, ()), key=lambda each: order.index(each[0][0]) if each[0][0] in order else len(order)
+    )
+    return [_setting(type(rule.spec), *each) for each in differences]
+
+
+def _differences(old: Any, new: Any, path: _Path) -> Iterator[tuple[_Path, Any, Any]]:
+    sides = [side for side in (old, new) if side is not _ABSENT]
+    if all(isinstance(side, Mapping) for side in sides) and any(sides):
+        before, after = ({} if side is _ABSENT else side for side in (old, new))
+        for key in {**after, **before}:
+            yield from _differences(before.get(key, _ABSENT), after.get(key, _ABSENT), (*path, key))
+    elif len(sides) == 1 or json.dumps(old, sort_keys=True) != json.dumps(new, sort_keys=True):
+        yield path, old, new
+
+
+def _setting(spec: type[BaseModel], path: _Path, old: Any, new: Any) -> Setting:
+    is_verbatim = not _VERBATIM.isdisjoint(path[:-1])
+    before, after = _lines(old, is_verbatim=is_verbatim), _lines(new, is_verbatim=is_verbatim)
+    if sorted(before) != sorted(after):
+        before, after = [line for line in before if line not in after], [line for line in after if line not in before]
+    return Setting(_label(path), tuple(before), tuple(after), "" if is_verbatim else _meaning(spec, path))
+
+
+def _lines(value: Any, *, is_verbatim: bool) -> list[str]:
+    if value is _ABSENT:
+        return []
+    if is_verbatim:
+        return [json.dumps(value, ensure_ascii=False)]
+    has_entries = isinstance(value, list) and any(isinstance(each, Mapping) for each in value)
+    return [_words(each) for each in value] if has_entries else [_words(value)]
+
+
+def _words(value: Any) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, list):
+        return ", ".join(map(_nested, value)) or "none"
+    if not isinstance(value, Mapping):
+        return str(value) or "empty"
+    if value.keys() == {"role", "count"}:
+        return f"{value['count']} from {value['role']}"
+    keys = sorted(value, key=lambda key: key != "name")
+    return ", ".join(f"{_spelled_out(key)}: {_nested(value[key])}" for key in keys) or "set, with its defaults"
+
+
+def _nested(value: Any) -> str:
+    is_compound = isinstance(value, Mapping) or (isinstance(value, list) and len(value) > 1)
+    return f"({_words(value)})" if is_compound else _words(value)
+
+
+def _label(path: _Path) -> str:
+    if label := _LABELS.get(".".join(path)):
+        return label
+    # Below values and applications, the keys are names that people chose.
+    own = next((index + 1 for index, step in enumerate(path) if step in {*_VERBATIM, "applications"}), len(path))
+    label = ", ".join(map(_spelled_out, path[:own])).capitalize()
+    return f"{label}, {'.'.join(path[own:])}" if path[own:] else label
+
+
+def _spelled_out(field: str) -> str:
+    return re.sub(r"(?<=[a-z])(?=[A-Z])", " ", field).lower()
+
+
+def _meaning(model: type[BaseModel] | None, path: Sequence[str]) -> str:
+    fields = model.model_fields.items() if model else ()
+    field = next((info for name, info in fields if (info.alias or name) == path[0]), None)
+    if field is None:
+        return ""
+    return _meaning(next(_models(field.annotation), None), path[1:]) if path[1:] else field.description or ""
+
+
+def _models(annotation: Any) -> Iterator[type[BaseModel]]:
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+        yield annotation
+    for argument in get_args(annotation):
+        yield from _models(argument)

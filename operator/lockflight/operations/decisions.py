@@ -1,0 +1,343 @@
+"""Approves, ratifies, rejects, defers, withdraws, confirms, signs off, and reviews, for the commands and the pages.
+
+The API server has the last word. What is refused here is refused earlier, and in plain words.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any, Final
+
+from lockflight.api.approval_conditions import ApprovalCondition
+from lockflight.api.change_records import ReviewOutcome
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import CANARY
+from lockflight.api.environment import Environment
+from lockflight.api.environment_rules import DriftStatus
+from lockflight.api.kinds import PROMOTION, RELEASE, Kind
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.insight.decisions import (
+    DEFERRED,
+    comment_with_condition,
+    decision_fields,
+    drift_of_record,
+    review_fields,
+)
+from lockflight.insight.population import signed
+from lockflight.operations.errors import CliError, ForbiddenError, InputError, NotFoundError, UnreachableError
+from lockflight.operations.manifests import Manifest
+from lockflight.operations.matters import (
+    APPROVED,
+    REJECTED,
+    REVIEW,
+    SETBACKS,
+    WITHDRAWN,
+    Decidable,
+    Matter,
+    actual_outcome,
+    foreseen_refusal,
+    release_name,
+    why_closed,
+)
+from lockflight.operations.objects import get, list_all, parse
+from lockflight.operations.session import Session
+from lockflight.policy.approvals.required import same_person, why_barred
+from lockflight.policy.terms.persons import BUILT_IN, persons_of
+from lockflight.policy.terms.persons import Kind as NameKind
+from lockflight.policy.terms.rights import APPROVAL_ROLES, DEPUTIZE, RELAY
+
+MAX_COMMENT: Final = 1024
+DRIFT_CHANGED: Final = "what runs there has changed since you read it: look again"
+
+
+@dataclass(frozen=True, slots=True)
+class Vote:
+    """A decision on a change, a promotion, or a rule."""
+
+    choice: str
+    role: str = ""
+    """Empty: the person's only role that counts."""
+    comment: str = ""
+    condition: str = ""
+    confirms: Sequence[int] = ()
+    """The indexes of the approvals whose condition is confirmed."""
+    on_behalf_of: str | None = None
+
+    @property
+    def text(self) -> str:
+        """The comment as it is stored."""
+        return comment_with_condition(self.condition, self.comment) or ""
+
+    @property
+    def lacks_reason(self) -> bool:
+        """Whether it is a rejection without a reason."""
+        return self.choice == REJECTED and not self.comment.strip()
+
+    @property
+    def errors(self) -> dict[str, str]:
+        """What is wrong, by field."""
+        if self.condition and self.choice != APPROVED:
+            return {"condition": "Only an approval can have a condition. Remove it, or approve."}
+        if self.lacks_reason:
+            return {"comment": "A rejection needs a reason. The team reads it."}
+        if self.choice == DEFERRED and not self.comment.strip():
+            return {"comment": "Say what has to happen first. The team reads it."}
+        if len(self.text) > MAX_COMMENT:
+            return {"comment": f"The comment is longer than {MAX_COMMENT} characters: shorten it."}
+        return {}
+
+    def fields(self, digest: str) -> dict[str, Any]:
+        """The entry for the plan or rule with this digest, still unsigned."""
+        return decision_fields(self.role, self.choice, digest, self.text, self.on_behalf_of, self.confirms)
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """The review of a change that was carried out."""
+
+    outcome: ReviewOutcome
+    summary: str
+    role: str = ""
+    """Empty: the person's only role that counts."""
+    accepts: Sequence[str] = ()
+    drift: str | None = None
+    """For an unauthorized change: the digest of the drift that was shown."""
+    reverts: bool = False
+
+    @property
+    def errors(self) -> dict[str, str]:
+        """What is wrong, by field."""
+        if not self.summary.strip():
+            return {"summary": "Say what happened. It is kept permanently."}
+        if len(self.summary) > MAX_COMMENT:
+            return {"summary": f"The summary is longer than {MAX_COMMENT} characters: shorten it."}
+        return {}
+
+    def fields(self) -> dict[str, Any]:
+        """The entry, still unsigned."""
+        to_revert = self.drift if self.reverts else None
+        return review_fields(self.role, self.outcome.value, self.summary, self.accepts, to_revert)
+
+
+def require_valid(errors: Mapping[str, str]) -> None:
+    """Raises InputError for the first of the ``errors`` of a vote or an assessment."""
+    for field, error in errors.items():
+        raise InputError(error, field=field)
+
+
+class Decider:
+    """A person who decides in one stack: first ``check``, then show the matter, then ``record``."""
+
+    def __init__(self, app: Session) -> None:
+        self._app, self._user = app, app.api.whoami()
+        self._rights: dict[tuple[str, str, str], bool | None] = {}
+
+    @property
+    def name(self) -> str:
+        """The user name."""
+        return self._user.user
+
+    def read(self, kind: Kind, name: str, field: str) -> Matter:
+        """The matter as it is now. Raises NotFoundError."""
+        subject: Decidable = get(self._app, kind.model, name)  # type: ignore[type-var,assignment]
+        release, environments = None, self._environments
+        with suppress(ForbiddenError, NotFoundError):
+            if wanted := release_name(subject):
+                release = parse(self._app, Release, self._app.api.get(RELEASE, self._app.namespace, wanted))
+        return Matter(subject, field, release, environments, persons_of(environments) if environments else None)
+
+    @cached_property
+    def _environments(self) -> Sequence[Environment]:
+        environments: list[Environment] = []
+        for namespace in dict.fromkeys((self._app.namespace, self._app.root)):
+            with suppress(ForbiddenError):
+                environments += list_all(self._app, Environment, namespace)
+        return environments
+
+    def is_program(self, matter: Matter) -> bool:
+        """Whether this is an account that relays what people decided elsewhere."""
+        return (matter.persons or BUILT_IN).identify(self.name).kind is NameKind.PROGRAM
+
+    def check(self, matter: Matter, vote: Vote) -> Vote:
+        """The vote with its role. Raises CliError if it would not count, and InputError if the role is ambiguous."""
+        if closed := why_closed(matter, vote.choice):
+            raise CliError(closed + self._where_to_look(matter))
+        if vote.choice == APPROVED:
+            self._check_independence(matter, vote.on_behalf_of)
+        if (vote.condition or vote.confirms) and not isinstance(matter.subject, ChangeRequest):
+            msg = "only the approval of a change can have a condition"
+            raise CliError(msg)
+        own = matter.own_decision(self.name)
+        if vote.choice == DEFERRED and own is not None and own.choice == DEFERRED:
+            # A person has few entries per generation, and needs one to approve.
+            msg = f"nothing was recorded, because your deferral still stands: {own.comment}"
+            raise CliError(msg)
+        vote = replace(vote, role=self._role(matter, vote))
+        for index in vote.confirms:
+            conditions_to_confirm(matter, vote.role, index)
+        return vote
+
+    def confirming_role(self, matter: Matter, on_behalf_of: str | None, index: int | None) -> str:
+        """The person's only role in which a condition is open. Raises CliError and InputError."""
+        indexes = [each.index for each in conditions_to_confirm(matter, index=index)]
+        return self._role(matter, Vote(APPROVED, confirms=indexes, on_behalf_of=on_behalf_of))
+
+    def check_review(self, matter: Matter, assessment: Assessment) -> Assessment:
+        """The assessment with its role. Raises CliError if it would not count, and InputError."""
+        require_valid(assessment.errors)
+        role, change = self.check(matter, Vote(APPROVED, assessment.role)).role, change_of(matter)
+        actual = actual_outcome(change)
+        if assessment.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:
+            msg = f"change {matter.name} cannot be closed as Successful, because {SETBACKS[actual]}"
+            raise CliError(msg, advice=f"give another outcome, such as --outcome {actual}")
+        if assessment.drift is not None:
+            drift = self.drift(change)
+            if drift is None or drift.digest != assessment.drift:
+                raise CliError(DRIFT_CHANGED)
+        return replace(assessment, role=role)
+
+    def drift(self, record: ChangeRequest) -> DriftStatus | None:
+        """The drift that an unauthorized change records, as it is now."""
+        return drift_of_record(record, get(self._app, Environment, record.spec.environments[0]))
+
+    def refusal(self, matter: Matter, vote: Vote) -> str | None:
+        """Why the vote would be refused, here or by the API server. Pages ask before they offer it."""
+        try:
+            self.check(matter, vote)
+        except CliError as error:
+            return error.problem
+        return foreseen_refusal(matter, self.name) if vote.choice == APPROVED else None
+
+    def record(self, matter: Matter, generation: int, fields: Mapping[str, Any]) -> Manifest:
+        """Sign and append an entry for the generation and digest that were shown. Raises CliError."""
+        require_unchanged(matter, generation, fields.get("planDigest"))
+        entry = signed(self.name, self._user.groups, generation, **fields)
+        return self._app.api.append(matter.kind, self._app.namespace, matter.name, matter.field, entry)
+
+    def _where_to_look(self, matter: Matter) -> str:
+        if matter.field == REVIEW:
+            return ""
+        if isinstance(matter.subject, ChangeRequest | Promotion):
+            return f"; see {self._app.command(('why ' if matter.kind is PROMOTION else 'diff ') + matter.name)}"
+        return f"; see kubectl -n {self._app.namespace} describe {matter.kind.short} {matter.name}"
+
+    def _check_independence(self, matter: Matter, on_behalf_of: str | None) -> None:
+        """Raises ForbiddenError for those who made or requested the matter."""
+        action = "ratify" if matter.is_ratification else matter.policy.action_text
+        if reason := _why_barred(matter, self.name):
+            msg = f"four eyes: you are {reason}, so you cannot {action}: ask somebody else"
+            raise ForbiddenError(msg)
+        if on_behalf_of and (reason := _why_barred(matter, on_behalf_of)):
+            msg = f"four eyes: {on_behalf_of} is {reason}, so nobody can {action} on their behalf"
+            raise ForbiddenError(msg)
+
+    def _role(self, matter: Matter, vote: Vote) -> str:
+        """The role of the vote, or the only one that fits. Raises ForbiddenError and InputError."""
+        verb = matter.policy.verb
+        if vote.on_behalf_of:
+            verb = RELAY if self.is_program(matter) else DEPUTIZE
+        candidates = [[vote.role]] if vote.role else _candidates(matter, vote, self.name)
+        held = next(filter(None, (self._held(verb, roles) for roles in candidates)), [])
+        all_roles = list(dict.fromkeys(role for roles in candidates for role in roles))
+        if not all_roles:
+            msg = "it is not known which role decides here: name yours with --role ROLE"
+            raise InputError(msg, field="role")
+        if not held:
+            msg = f"you do not have the role {' or '.join(all_roles)} in {self._app.namespace}"
+            raise ForbiddenError(msg, advice=f"{self._app.command('whoami')} shows your roles")
+        self._check_person(matter, vote, verb, held[0])
+        if len(held) > 1:
+            msg = f"you have several roles that count here: give --role {' or --role '.join(held)}"
+            raise InputError(msg, field="role")
+        return held[0]
+
+    def _check_person(self, matter: Matter, vote: Vote, verb: str, role: str) -> None:
+        """Raises ForbiddenError if the role is of no use to this person."""
+        if self._may(CANARY, APPROVAL_ROLES, CANARY) or self._may(verb, CANARY, CANARY):
+            msg = "you are an administrator, and wildcards grant no role"
+            raise ForbiddenError(msg, advice=f"the role {role} has to be granted by name")
+        refusal = matter.persons.identify(self.name).refusal if matter.persons and verb != RELAY else None
+        if refusal:
+            msg = f"only a person can {matter.policy.action_text}, and {refusal}"
+            raise ForbiddenError(msg)
+        is_restricted = vote.choice == APPROVED and matter.excludes_developers
+        if is_restricted and any(self._may("create", kind.plural) for kind in (RELEASE, PROMOTION)):
+            msg = f"you may create releases or promotions in {self._app.namespace}, so you cannot approve this"
+            raise ForbiddenError(msg, advice="ask somebody else")
+
+    def _held(self, verb: str, roles: Iterable[str]) -> list[str]:
+        return [role for role in dict.fromkeys(roles) if self._may(verb, APPROVAL_ROLES, role) is not False]
+
+    def _may(self, verb: str, resource: str, name: str = "") -> bool | None:
+        """None if the API server does not tell. It still checks the decision itself."""
+        key = (verb, resource, name)
+        if key not in self._rights:
+            try:
+                self._rights[key] = self._app.api.can_i(verb, resource, self._app.namespace, name)
+            except UnreachableError:
+                raise
+            except CliError:
+                self._rights[key] = None
+        return self._rights[key]
+
+
+def _candidates(matter: Matter, vote: Vote, user: str) -> list[list[str]]:
+    """The roles for a vote that names none, in groups, the best first. Raises CliError."""
+    if vote.choice == WITHDRAWN:
+        decider = vote.on_behalf_of or user
+        own = (each for each in matter.entries if (getattr(each, "on_behalf_of", None) or each.by) == decider)
+        last = {entry.role: getattr(entry, "choice", None) for entry in own}
+        if roles := [role for role, choice in last.items() if choice != WITHDRAWN]:
+            return [roles]
+        msg = f"there is no decision of {decider} on {matter.name} to withdraw"
+        raise CliError(msg)
+    if vote.confirms:
+        return [[each.role for each in conditions_to_confirm(matter) if each.index in vote.confirms]]
+    return [matter.asked_roles, matter.other_roles]
+
+
+def _why_barred(matter: Matter, user: str) -> str | None:
+    if matter.persons is None:
+        return matter.barred.get(same_person(user))
+    return why_barred(user, matter.barred, matter.persons)
+
+
+def change_of(matter: Matter) -> ChangeRequest:
+    """The change that is decided on. Raises CliError for another kind."""
+    if not isinstance(matter.subject, ChangeRequest):
+        msg = f"{matter.kind.name} {matter.name} is not a change"
+        raise CliError(msg)
+    return matter.subject
+
+
+def conditions_to_confirm(matter: Matter, role: str = "", index: int | None = None) -> list[ApprovalCondition]:
+    """The open conditions of a change, or only those of a role, or one of them. Raises CliError if there is none."""
+    unmet = change_of(matter).status.unmet_conditions or ()
+    chosen = [each for each in unmet if role in ("", each.role) and index in (None, each.index)]
+    if not chosen:
+        others = "; ".join(f"number {each.index} for role {each.role}: {each.text}" for each in unmet)
+        msg = (
+            f"change {matter.name} has no such condition to confirm: {f'it has {others}' if others else 'none is open'}"
+        )
+        raise CliError(msg)
+    return chosen
+
+
+def require_unchanged(matter: Matter, generation: int, digest: str | None) -> None:
+    """Raises CliError unless the matter is what was shown."""
+    if (generation, digest) != (matter.subject.metadata.generation, matter.digest):
+        is_plan = isinstance(matter.subject, ChangeRequest | Promotion)
+        msg = f"the {'plan' if is_plan else 'rule'} has changed since you read it: look again"
+        raise CliError(msg)
+
+
+def is_repeated(matter: Matter, user: str, generation: int, fields: Mapping[str, Any]) -> bool:
+    """Whether this is the person's last entry already, and still counts. One for an earlier plan does not."""
+    index = matter.last_index(user, fields["role"])
+    is_current = (generation, fields.get("planDigest")) == (matter.subject.metadata.generation, matter.digest)
+    if index is None or index in matter.uncounted or not is_current:
+        return False
+    last = {key: value for key, value in matter.entries[index].dump().items() if value}
+    return {**last, "groups": []} == signed(user, (), generation, **fields)

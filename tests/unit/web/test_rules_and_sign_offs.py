@@ -1,0 +1,98 @@
+"""What the pages of a rule and of a sign-off say and offer."""
+
+import json
+from typing import Any
+
+import pytest
+
+from lockflight.api.environment import Environment
+from lockflight.insight.views.rule import changed_settings
+from tests.fakes.kube_api import KubeApi
+from tests.unit.web.bank import digest
+from tests.unit.web.conftest import BASE, Open
+from tests.unit.web.rules import path_of, rule
+from tests.unit.web.test_pages import CHANGE, SIGN_OFF, decide, text
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        ({}, {"autoPromote": False}, ["Releases arrive automatically: no"]),
+        ({"promotesFrom": ["uat"]}, {"promotesFrom": []}, ["Releases come from: none instead of uat"]),
+        ({"entry": {"branches": ["main"]}}, {}, ["Entry, branches: no longer main"]),
+        ({}, {"drift": {}}, ["Drift: set, with its defaults"]),
+        ({"values": {"maxConn": 1}}, {"values": {"maxConn": True}}, ["Values, maxConn: true instead of 1"]),
+        ({"values": {"on": "true"}}, {"values": {"on": True}}, ['Values, on: true instead of "true"']),
+        (
+            {"exit": {"signOffs": [{"role": "qa", "count": 1}, {"role": "business", "count": 1}]}},
+            {"exit": {"signOffs": [{"role": "qa", "count": 1}]}},
+            ["Sign-offs: no longer 1 from business"],
+        ),
+    ],
+)
+def test_a_difference_is_said_in_words(old: dict[str, Any], new: dict[str, Any], said: list[str]) -> None:
+    manifest = rule("Environment", approvedSpec=json.dumps({"tier": "UAT", **old}))
+    edited = Environment.model_validate({**manifest, "spec": {"tier": "UAT", **new}})
+    assert list(map(str, changed_settings(edited))) == said
+
+
+async def test_no_approval_is_offered_that_the_api_server_would_refuse(api: KubeApi, opened: Open) -> None:
+    own = {"role": "cab", "decision": "Withdrawn", "by": "alice", "generation": 2, "planDigest": digest("ledger 2")}
+    pattern, freeze = rule("StandardChange"), rule("FreezeWindow")
+    del pattern["spec"]["securityImpact"], freeze["metadata"]["annotations"]
+    refusals = {
+        "its impact on security": pattern,
+        "its creator is not recorded": freeze,
+        "4 times, which is the limit": rule("ReleaseCalendar", approvals=[own] * 4),
+        "has not processed this version": rule("ChangeSystem", observedGeneration=1),
+    }
+    browser = await opened("alice")
+    for words, manifest in refusals.items():
+        api.put(manifest)
+        page = await (await browser.get(BASE + path_of(manifest["kind"]))).text()
+        assert (words in page, 'value="Approved"' in page) == (True, False), words
+    assert (await browser.get(f"{BASE}/rules/payments/releases/payments-2.4.1")).status == 404
+
+
+async def test_an_approval_of_a_change_is_withdrawn_on_its_page(api: KubeApi, opened: Open) -> None:
+    alice, plan = await opened("alice"), digest("plans chg-1042")
+    assert "Withdraw my approval" in await decide(alice, CHANGE, "cab", "Approved", plan, 2)
+    assert "Withdraw my approval" not in await decide(alice, CHANGE, "cab", "Withdrawn", plan, 2)
+    entries = api.get("ChangeRequest", "payments", "chg-1042")["status"]["approvals"]
+    assert [entry["decision"] for entry in entries] == ["Approved", "Withdrawn"]
+
+
+TWO_ROLES = {"exit": {"signOffs": [{"role": "business", "count": 2}, {"role": "qa", "count": 1}]}}
+
+
+@pytest.mark.parametrize(
+    ("uat", "production", "promise"),
+    [
+        ({}, {"soak": "48h"}, "the team can move it on to production. It does not go by itself. Before that, it has to "
+                              "have run here for 2 days, and it needs an approved change"),
+        ({}, {"autoPromote": True}, "it moves on to production, unless"),
+        ({}, {"autoPromote": True, "hold": {"reason": "audit"}}, "It does not go by itself"),
+        (TWO_ROLES, {}, "not the only one that it needs: also 1 from business and 1 from qa."),
+    ],
+)  # fmt: skip
+async def test_a_sign_off_promises_only_what_will_happen(
+    api: KubeApi, opened: Open, uat: dict[str, Any], production: dict[str, Any], promise: str
+) -> None:
+    api.delete("Promotion", "payments", "payments-2.4.1-production")
+    api.get("Environment", "payments", "uat")["spec"] |= uat
+    api.get("Environment", "payments", "production")["spec"] |= production
+    assert promise in await text(await opened("carol"), SIGN_OFF)
+
+
+async def test_whoever_started_a_deployment_is_not_offered_to_sign_it_off(api: KubeApi, opened: Open) -> None:
+    api.get("Promotion", "payments", "payments-2.4.1-uat")["metadata"]["annotations"] = {
+        "lockflight.dev/creator": "carol"
+    }
+    page = await (await (await opened("carol")).get(BASE + SIGN_OFF)).text()
+    assert ("you are the creator of this deployment" in page, 'value="Approved"' in page) == (True, False)
+
+
+@pytest.mark.parametrize("who", ["alice", "carol"])
+async def test_a_rule_waits_for_those_who_can_approve_it(api: KubeApi, opened: Open, who: str) -> None:
+    api.put(rule("Environment"))
+    assert ("Approve Minimum rules for tier Production" in await text(await opened(who), "/")) == (who == "alice")
