@@ -98,9 +98,13 @@ def _refuse_dead_end(foresight: Foresight, name: str, spec: ChangeRequestSpec) -
 
 
 def free_change_name(app: Session, incident: str, release: str, environment: str) -> str:
-    """The usual name of the change, numbered if the incident has had one for this release before."""
-    taken_names = {change.metadata.name for change in list_all(app, ChangeRequest, app.namespace)}
-    return numbered(_name(incident, release, environment), taken_names)
+    """The usual name of the change, numbered if the incident has had one for this release that is over.
+
+    That of an open one stays, so that a second attempt raises no second change.
+    """
+    changes = list_all(app, ChangeRequest, app.namespace)
+    over = (c for c in changes if c.spec.cancel or c.status.used_by or (c.status.phase and c.status.phase.ended))
+    return numbered(_name(incident, release, environment), {change.metadata.name for change in over})
 
 
 def accepted_severities(target: Environment) -> Sequence[str]:

@@ -342,3 +342,16 @@ async def test_an_address_alone_sends_no_form(api: KubeApi, opened: Open) -> Non
     for path, typed in FORMS.items():
         await browser.get(BASE + path, params=(await show(browser, path)).values | typed)
     assert written(before, api.objects) == {}
+
+
+@pytest.mark.parametrize(("phase", "suffix"), [("Authorize", ""), ("Rejected", "-2")])
+async def test_an_incident_gets_another_change_only_if_the_first_is_over(
+    api: KubeApi, opened: Open, phase: str, suffix: str
+) -> None:
+    browser, name = await opened("jo"), "inc-77-payments-2.2.0-production"
+    promotion = ("Promotion", "payments", "payments-2.2.0-production-rollback")
+    await send(browser, await show(browser, EMERGENCY), incident="INC-77")
+    api.delete(*promotion)
+    api.get("ChangeRequest", "payments", name)["status"]["phase"] = phase
+    assert (await send(browser, await show(browser, EMERGENCY), incident="INC-77")).status == 303
+    assert api.get(*promotion)["spec"]["changeRequestRef"] == {"name": name + suffix}

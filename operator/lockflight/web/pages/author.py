@@ -81,10 +81,10 @@ async def _edit_form(visit: Visit, values: Values) -> Form:
             return _result(visit, change, "edited")
 
         # The API server says whether the person may edit it.
-        changes.edit_change(app, change, {"title": f"{actions.PLACEHOLDER} {change.metadata.generation}"})
+        probe, _ = changes.edit_change(app, change, {"title": f"{actions.PLACEHOLDER} {change.metadata.generation}"})
         voided = list(changes.voided_by_edit(change))
         happens = list(_effects_of_edit(change, voided))
-        if lacks_submission(parse(app, ChangeRequest, app.api.writes[0].manifest)):
+        if lacks_submission(parse(app, ChangeRequest, probe)):
             submitted = "It is submitted in your name." if may_submit else "Somebody has to submit it again."
             happens.append(Line(submitted, detail="A program has created it."))
         return Action(
@@ -176,7 +176,8 @@ def _statements(visit: Visit, change: ChangeRequest, fields: Sequence[Field], va
     plan = change.spec.rollback_plan
     if "steps" in edited or plan is None or plan.strategy != values.get("strategy"):
         statements["rollbackPlan"] = change_fields.rollback_plan(values)
-    if edited & {"start", "end"}:
+    has_expired = change.spec.schedule is not None and change.spec.schedule.end <= visit.now
+    if edited & {"start", "end"} or has_expired:
         statements["schedule"] = change_fields.schedule(visit, values)
     if "freezes" in edited:
         before = change.spec.freeze_override.windows if change.spec.freeze_override else ()
