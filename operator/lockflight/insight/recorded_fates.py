@@ -140,7 +140,7 @@ def _ended(start: AuditRecordSpec, following: AuditRecord, at: datetime) -> Fate
     is_undone = action == Action.ROLLBACK and successor != start.facts.get("version")
     if not is_undone and action != Action.REMOVE:
         return replace(_fate(start, State.REPLACED, at), successor=successor)
-    is_automatic = "creator" in facts and name_in(following, facts["creator"]) == LOCKFLIGHT
+    is_automatic = name_in(following, facts.get("creator")) == LOCKFLIGHT
     is_emergency = (facts.get("change") or {}).get("type") == ChangeType.EMERGENCY
     return replace(
         _fate(start, State.ROLLED_BACK if is_undone else State.REMOVED, at),
