@@ -7,6 +7,7 @@ from zoneinfo import ZoneInfo
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
+from lockflight.api.kinds import BY_NAME
 from lockflight.devcluster.external import ClusterLike
 from lockflight.web.local import Access, run
 from tests.background import Background
@@ -52,7 +53,7 @@ def test_rules_are_approved_and_rejected_on_their_pages(cluster: ClusterLike, st
 
     def wait_until(kind: str, namespace: str, name: str, *, waits: bool) -> None:
         def is_reached() -> bool:
-            return bool(stack.get(kind, name, namespace).get("status", {}).get("howToApprove")) == waits
+            return bool(stack.get(BY_NAME[kind].short, name, namespace).get("status", {}).get("howToApprove")) == waits
 
         eventually(is_reached, f"the operator to process {kind} {name}")
 
@@ -79,7 +80,7 @@ def test_rules_are_approved_and_rejected_on_their_pages(cluster: ClusterLike, st
         stack.kubectl("patch", "lfcal", "bank", "--type=merge", "-p", edit, namespace=ROOT)
         wait_until("ReleaseCalendar", ROOT, "bank", waits=True)
         alice.goto(f"{base}/rules/{ROOT}/releasecalendars/bank")
-        expect(alice.get_by_role("row", name="Time zone")).to_contain_text("UTC Europe/Berlin")
+        expect(alice.get_by_role("row", name="Time zone").locator("td")).to_have_text(["UTC", "Europe/Berlin"])
         alice.get_by_text("Reject…").click()
         alice.get_by_label("Reason").fill("It stays UTC")
         alice.get_by_role("button", name="Reject: final").click()

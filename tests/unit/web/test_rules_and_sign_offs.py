@@ -36,6 +36,15 @@ def test_a_difference_is_said_in_words(old: dict[str, Any], new: dict[str, Any],
     assert list(map(str, changed_settings(edited))) == said
 
 
+def test_the_entries_of_a_list_that_stay_are_shown_in_both_versions() -> None:
+    qa, business = ({"role": role, "count": 1} for role in ("qa", "business"))
+    manifest = rule("Environment", approvedSpec=json.dumps({"tier": "UAT", "exit": {"signOffs": [qa]}}))
+    edited = Environment.model_validate({**manifest, "spec": {"tier": "UAT", "exit": {"signOffs": [qa, business]}}})
+    (setting,) = changed_settings(edited)
+    assert (setting.old, setting.new) == (("1 from qa",), ("1 from qa", "1 from business"))
+    assert str(setting) == "Sign-offs: also 1 from business"
+
+
 async def test_no_approval_is_offered_that_the_api_server_would_refuse(api: KubeApi, opened: Open) -> None:
     own = {"role": "cab", "decision": "Withdrawn", "by": "alice", "generation": 2, "planDigest": digest("ledger 2")}
     pattern, freeze = rule("StandardChange"), rule("FreezeWindow")

@@ -28,6 +28,7 @@ NAMES = {
     "sign-off": {"payments": "payments-2.4.1-uat", "ledger": "ledger-1.9.1-integration"},
     "releases": {"payments": "payments-2.4.1", "ledger": "ledger-1.8.3"},
     "environments": {"payments": "uat", "ledger": "production"},
+    "rules": {"payments": "uat", "ledger": "production"},
 }
 ELSEWHERE = r"(?i)ledger|auditors are in the house|all databases|network works|year end|CAB meeting"
 """Words in objects of the stack ledger and of the operator's namespace."""
@@ -81,10 +82,10 @@ async def test_whoever_may_read_everything_sees_other_stacks_and_the_operators_n
 @pytest.mark.parametrize("path", ABOUT_ONE)
 async def test_pages_about_one_object_open_only_where_a_person_may_read(browser: Browser, path: str) -> None:
     names = NAMES[path.split("/")[1]]
-    status, page = await read(browser, path.format(stack="payments", name=names["payments"]))
+    status, page = await read(browser, path.format(stack="payments", kind="environments", name=names["payments"]))
     assert status == 200, page
     assert re.findall(ELSEWHERE, page) == []
-    status, page = await read(browser, path.format(stack="ledger", name=names["ledger"]))
+    status, page = await read(browser, path.format(stack="ledger", kind="environments", name=names["ledger"]))
     assert status == 403
     assert "Ledger patch" not in page
 

@@ -63,7 +63,7 @@ _Path = tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A setting that differs. Of a list of entries, ``old`` and ``new`` have only those that differ."""
+    """A setting that differs. ``old`` and ``new`` have a line for each entry, and none if it is not set."""
 
     label: str
     old: tuple[str, ...]
@@ -72,10 +72,11 @@ class Setting:
     """From the reference. It also says what applies if it is not set."""
 
     def __str__(self) -> str:
-        """The difference on one line."""
-        old, new = "; ".join(self.old), "; ".join(self.new)
+        """The difference on one line, without the entries that stay."""
+        kept = set(self.old) & set(self.new) if set(self.old) != set(self.new) else set()
+        old, new = ("; ".join(line for line in lines if line not in kept) for lines in (self.old, self.new))
         if not old:
-            return f"{self.label}: {new}"
+            return f"{self.label}: also {new}" if kept else f"{self.label}: {new}"
         return f"{self.label}: {new} instead of {old}" if new else f"{self.label}: no longer {old}"
 
 
@@ -120,8 +121,6 @@ def _differences(old: Any, new: Any, path: _Path) -> Iterator[tuple[_Path, Any, 
 def _setting(spec: type[BaseModel], path: _Path, old: Any, new: Any) -> Setting:
     is_verbatim = not _VERBATIM.isdisjoint(path[:-1])
     before, after = _lines(old, is_verbatim=is_verbatim), _lines(new, is_verbatim=is_verbatim)
-    if sorted(before) != sorted(after):
-        before, after = [line for line in before if line not in after], [line for line in after if line not in before]
     return Setting(_label(path), tuple(before), tuple(after), "" if is_verbatim else _meaning(spec, path))
 
 
