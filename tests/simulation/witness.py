@@ -91,10 +91,12 @@ class Witness:
         if change is None or change.version != promotion.version:
             return None
         plans = self.stage.status("ChangeRequest", change.name).get("plans", ())
-        removed = (each["object"] for plan in plans for each in plan.get("changes", ()) if each["how"] == "Removed")
-        removed = (name for name in removed if "Deployment " in name)
-        effects = {each["effect"] for plan in plans for each in plan.get("removals", ())}
-        data = ["claim"] if effects & {"Deleted", "Allowed"} else []
+        removals = [each for plan in plans for each in plan.get("removals", ())]
+        removed = [each["object"] for plan in plans for each in plan.get("changes", ()) if each["how"] == "Removed"]
+        # What only a failed revision has is not among the changes.
+        removed += [each["object"].replace("/", " ") for each in removals if each["effect"] == "Removed"]
+        removed = [name for name in removed if "Deployment " in name]
+        data = ["claim"] if {each["effect"] for each in removals} & {"Deleted", "Allowed"} else []
         return frozenset((*data, *(name.rpartition("-")[2].rstrip(")") for name in removed)))
 
     @asynccontextmanager
