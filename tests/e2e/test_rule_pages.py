@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from lockflight.api.kinds import BY_NAME
+from lockflight.devcluster.access import Person
 from lockflight.devcluster.external import ClusterLike
 from lockflight.web.local import Access, run
 from tests.background import Background
@@ -60,7 +61,7 @@ def test_rules_are_approved_and_rejected_on_their_pages(cluster: ClusterLike, st
     for each in rules:
         wait_until(*each, waits=True)
     with browser() as chromium, Background() as background:
-        dora = _open(chromium, background, str(cluster.kubeconfig("dora")), stack.name)
+        dora = _open(chromium, background, str(cluster.add_person(Person("dora", ("cab", "developers")))), stack.name)
         dora.goto(f"{dora.url.rstrip('/')}/rules/{stack.name}/environments/uat")
         expect(dora.locator("main")).to_contain_text("You cannot approve it: you may create releases or promotions")
 
