@@ -63,8 +63,7 @@ def commands_of(page: str) -> str:
     return "".join(_SCRIPT.findall((ROOT / page).read_text()))
 
 
-def tours() -> dict[str, str]:
-    """The commands of each tour in docs/tours, in the order in which people take them."""
-    return {
-        page.stem: "".join(_SCRIPT.findall(page.read_text())) for page in sorted((ROOT / "docs/tours").glob("*.md"))
-    }
+def tutorial() -> dict[str, str]:
+    """The commands of each part of docs/tutorial.md, by its heading, in order."""
+    parts = (ROOT / "docs/tutorial.md").read_text().split("\n## ")[1:]
+    return {part.partition("\n")[0]: "".join(_SCRIPT.findall(part)) for part in parts}

@@ -24,7 +24,7 @@ WORK = ROOT / ".tools" / "docs"
 SITE = ROOT / "dist" / "docs"
 
 NAVIGATION: dict[str, tuple[str, ...]] = {
-    "Start": ("README.md", "docs/process.md", "docs/tours/*.md", "docs/glossary.md"),
+    "Start": ("README.md", "docs/concepts.md", "docs/tutorial.md", "docs/process.md", "docs/glossary.md"),
     "Deliver": (
         "docs/web.md",
         "docs/forecast.md",

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.newcomer import ROOT, Newcomer, readme_commands, tours
+from tests.newcomer import ROOT, Newcomer, readme_commands, tutorial
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.cluster(own=True)
@@ -45,13 +45,13 @@ def test_the_commands_bring_a_release_to_production(newcomer: Seen) -> None:
     assert re.search(r"^shop +1\.0\.0 +1\.0\.0$", newcomer.seen, re.MULTILINE)
 
 
-def test_the_tours_can_be_taken_one_after_the_other(newcomer: Seen) -> None:
-    seen = {name: newcomer.run_script(script) for name, script in tours().items()}
-    assert list(seen) == ["1-platform-engineer", "2-developer", "3-tester", "4-cab-member", "5-auditor"]
-    assert "refused, as it should be" in seen["1-platform-engineer"]
-    assert re.search(r"^books +1\.0\.0 +1\.0\.0\?", seen["2-developer"], re.MULTILINE)
-    assert "books-1.0.0-production condition met" in seen["4-cab-member"]
-    assert "alice" in seen["5-auditor"]
+def test_the_tutorial_can_be_followed(newcomer: Seen) -> None:
+    seen = {name: newcomer.run_script(script) for name, script in tutorial().items()}
+    assert list(seen) == ["Platform engineer", "Developer", "Tester", "CAB member", "Auditor"]
+    assert "refused, as it should be" in seen["Platform engineer"]
+    assert re.search(r"^books +1\.0\.0 +1\.0\.0\?", seen["Developer"], re.MULTILINE)
+    assert "books-1.0.0-production condition met" in seen["CAB member"]
+    assert "alice" in seen["Auditor"]
 
 
 def test_a_chart_with_a_database_can_be_deployed(newcomer: Seen) -> None:
