@@ -104,7 +104,10 @@ def configuration_change(app: Session, promotion: Promotion, application: str, e
 def _ask_operator(
     app: Session, promotion: Promotion, application: str, environment: Environment
 ) -> ConfigurationStatus | None:
-    """The result of a comparison that begins after this call; None if there is no answer."""
+    """The result of a comparison that begins after this call; None if there is no answer.
+
+    The operator compares, because people who promote usually may not read Secrets.
+    """
     if find(environment.status.conditions, reasons.CONFIGURATION_PENDING) is None or missing_operator(app, app.root):
         return None
     name = promotion.metadata.name

@@ -1,7 +1,9 @@
 """What Lockflight's own Helm actions may have left in a target, including those that failed or were rolled back.
 
 A rollback does not bring back the objects of hooks, and a failed action stops anywhere. Both leave objects that differ
-from the running release, although nobody else touched them.
+from the running release, although nobody else touched them. So an object is compared with the last action on it, and
+after a failed action, the version from before it is accepted, too. A hook's object is compared if the hook ran for the
+running release or a later attempt.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
