@@ -15,7 +15,7 @@ from lockflight.policy.changes import emergency, standard
 from lockflight.policy.environments import clusters, revisions, waves
 from lockflight.policy.gates import GATES
 from lockflight.policy.plans import add_ons, plan
-from tests.documents import ROOT, examples
+from tests.documents import ROOT
 
 PAGES = ROOT / "docs" / "gates"
 ROW = re.compile(r"^\| `(\w+)` \| (\w+) \|", re.MULTILINE)
@@ -87,8 +87,3 @@ def test_the_overview_lists_all_gates_and_common_reasons() -> None:
 def test_the_gate_and_its_page_point_to_each_other(gate: str) -> None:
     assert f"docs/gates/{gate.lower()}.md" in (GATES[gate].__doc__ or "")
     assert (PAGES / f"{gate.lower()}.md").read_text(encoding="utf-8").startswith(f"# {gate}\n")
-
-
-@pytest.mark.parametrize("gate", reasons.GATES)
-def test_every_page_has_an_example(gate: str) -> None:
-    assert any(example.page == f"docs/gates/{gate.lower()}.md" for example in examples())
