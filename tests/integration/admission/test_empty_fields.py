@@ -1,5 +1,6 @@
 """No expression of any policy fails on a field that is null, absent or empty.
 
+The policies see other teams' objects, too, and a failing expression would refuse those.
 The validating policies only warn here, so that every check is heard, not only the first one that refuses.
 """
 
