@@ -273,7 +273,7 @@ def replaced(page: str, kind: Kind) -> str:
 
 
 def _generated(kind: Kind) -> str:
-    # Without former spellings, which only the upgrade page lists.
+    # Without former spellings, which only docs/former-names.md lists.
     schema = structural(kind.model, without=frozenset(_THEIR_OWN))
     parts: list[str] = []
     for name in [part for part in ("spec", "status") if part in schema["properties"]]:

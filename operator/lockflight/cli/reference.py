@@ -1,7 +1,7 @@
 """Writes the generated parts of the documentation: ``python -m lockflight.cli.reference``.
 
 docs/cli.md contains the help of all commands, docs/gates/README.md the table of gates by action and tier, and
-docs/upgrade.md the old forms of commands, fields, and metrics.
+docs/former-names.md the old forms of commands, fields, and metrics.
 """
 
 import sys
@@ -75,7 +75,7 @@ def old_names() -> str:
 PAGES: Final[Mapping[Path, Callable[[], str]]] = {
     Path("docs/cli.md"): commands,
     Path("docs/gates/README.md"): gates,
-    Path("docs/upgrade.md"): old_names,
+    Path("docs/former-names.md"): old_names,
 }
 
 

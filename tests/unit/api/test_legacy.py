@@ -1,4 +1,4 @@
-"""Former spellings: read as today's, covered by every rule, and listed on the upgrade page."""
+"""Former spellings: read as today's, covered by every rule, and listed in docs/former-names.md."""
 
 import re
 
@@ -53,8 +53,8 @@ def test_former_reasons_lead_to_todays_and_are_not_used_again() -> None:
     assert renamed.keys() & today == set()
 
 
-def test_the_upgrade_page_lists_every_former_spelling() -> None:
-    page = (ROOT / "docs/upgrade.md").read_text()
+def test_the_manual_lists_every_former_spelling() -> None:
+    page = (ROOT / "docs/former-names.md").read_text()
     pairs = [*((r.old, r.new) for r in RENAMED), *legacy.REASONS.items(), *legacy.CONDITION_TYPES.items()]
     assert [(old, new) for old, new in pairs if f"{old}` | `{new}`" not in page] == []
 
