@@ -53,7 +53,6 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
     "Operate": (
         "docs/install.md",
         "docs/platforms/README.md",
-        "docs/platforms/*.md",
         "docs/upgrade.md",
         "docs/versions.md",
         "docs/troubleshooting.md",
@@ -84,7 +83,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
     "Security": ("docs/security.md", "docs/threat-model.md", "docs/bad-input.md", "SECURITY.md"),
     "Gates": ("docs/gates/README.md", "docs/gates/*.md"),
     "Kinds": ("docs/kinds/*.md",),
-    "Reference": ("docs/cli.md", "docs/left-out.md", "CHANGELOG.md", "manifests/**/README.md"),
+    "Reference": ("docs/cli.md", "docs/former-names.md", "docs/left-out.md", "CHANGELOG.md", "manifests/**/README.md"),
     "Develop": (
         "CONTRIBUTING.md",
         "docs/architecture.md",
