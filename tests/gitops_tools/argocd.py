@@ -15,7 +15,7 @@ _NAMESPACE = "argocd"
 class ArgoCD:
     """The two Applications of a stack."""
 
-    page = "gitops-argocd.md"
+    section = "Set up Argo CD"
     files = ()
     """Additional files for the stack in Git, from its page."""
     prunes_what_was_in_use = True
@@ -23,7 +23,7 @@ class ArgoCD:
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        health = Page(self.page, {}).command("kubectl kustomize manifests/gitops/argocd")
+        health = Page("gitops.md", {}, self.section).command("kubectl kustomize manifests/gitops/argocd")
         subprocess.run(["bash", "-c", health], cwd=ROOT, env=cluster.env_for("admin"), check=True, capture_output=True)
 
     def look(self, stack: str) -> None:

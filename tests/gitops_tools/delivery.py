@@ -29,7 +29,8 @@ class Delivery:
         self.stack = Stack(cluster, name, work)
         self.git = git.repository(name, work / "git")
         self.page = Page("gitops.md", {"payments": name, "registry.example": cluster.registry})
-        self._tool_page = Page(tool.page, {"payments": name, f"https://git.example/{name}": self.git.url})
+        names = {"payments": name, f"https://git.example/{name}": self.git.url}
+        self._tool_page = Page("gitops.md", names, tool.section)
         for person, group in (("jo", "developers"), ("alice", "cab"), ("carol", "business"), ("petra", "platform")):
             cluster.add_person(Person(f"{name}-{person}", (f"{name}-{group}",)))
 

@@ -13,7 +13,7 @@ _NAMESPACE = "flux-system"
 class Flux:
     """The two Kustomizations of a stack."""
 
-    page = "gitops-flux.md"
+    section = "Set up Flux"
     files = ("stack/delivery.yaml",)
     """Additional files for the stack in Git, from its page."""
     prunes_what_was_in_use = False

@@ -12,10 +12,13 @@ _FENCE = re.compile(r"^```(yaml|sh)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 class Page:
-    """A page with texts replaced, such as the name of the stack. Fails if a text is missing."""
+    """A page, or one section of it, with texts replaced, such as the name of the stack. Fails if a text is missing."""
 
-    def __init__(self, name: str, replaced: Mapping[str, str]) -> None:
+    def __init__(self, name: str, replaced: Mapping[str, str], section: str = "") -> None:
         text = (ROOT / "docs" / name).read_text(encoding="utf-8")
+        if section:
+            text = text.partition(f"\n## {section}\n")[2].partition("\n## ")[0]
+            assert text, f"docs/{name} has no section {section}"
         for old, new in replaced.items():
             assert old in text, f"docs/{name} does not say {old}"
             text = text.replace(old, new)
@@ -28,9 +31,8 @@ class Page:
         return str(found)
 
     def applied(self) -> list[dict[str, Any]]:
-        """The objects in section `Set-up` that people apply by hand."""
-        section = self._text.partition("\n## Set-up\n")[2].partition("\n## ")[0]
-        texts = [text for kind, text in _FENCE.findall(section) if kind == "yaml" and not text.startswith("# ")]
+        """The objects that people apply by hand: those that are not in a file."""
+        texts = [text for kind, text in self._blocks if kind == "yaml" and not text.startswith("# ")]
         return [obj for text in texts for obj in yaml.safe_load_all(text) if "kind" in obj]
 
     def command(self, start: str) -> str:

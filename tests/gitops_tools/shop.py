@@ -1,4 +1,4 @@
-"""A stack that deploys with a tool, set up and used with the commands of docs/deploy-with-*.md."""
+"""A stack that deploys with a tool, set up and used with the commands of docs/try-deployers.md."""
 
 import json
 import shlex
@@ -32,8 +32,9 @@ class Shop:
         self.site, self.stack, self.name = site, stack, stack.name
         self.cluster, self.tool = site.cluster, site.tool
         names = {"shop": self.name, "registry.example": self.cluster.registry}
-        self.page = Page(f"deploy-with-{self.tool.name}.md", names)
-        self.not_run = set(self.page.commands())
+        self.page = Page("try-deployers.md", {**names, "--deployer argocd": f"--deployer {self.tool.name}"})
+        for_the_other_tool = "kubectl -n flux-system " if self.tool.name == "argocd" else "kubectl -n argocd "
+        self.not_run = {each for each in self.page.commands() if not each.startswith(for_the_other_tool)}
         for person, group in _PEOPLE.items():
             self.cluster.add_person(Person(f"{self.name}-{person}", (f"{self.name}-{group}",)))
 

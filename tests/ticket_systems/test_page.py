@@ -20,7 +20,7 @@ curl -fs "$URL"
 
 @pytest.mark.parametrize("system", ["servicenow", "jira"])
 def test_a_release_is_approved_in_a_ticket_that_survives_a_restart(system, tmp_path):
-    page = (ROOT / "docs" / "try-tickets.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "connector.md").read_text(encoding="utf-8").split("## Try it with a stand-in")[1]
     script = "".join(re.findall(r"^```sh\n(.*?)^```$", page, re.MULTILINE | re.DOTALL))
     script = script.replace("SYSTEM=servicenow", f"SYSTEM={system}") + RESTART
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"

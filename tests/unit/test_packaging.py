@@ -23,7 +23,7 @@ def test_charts_and_examples_have_the_version_of_the_package() -> None:
     for name in CHARTS:
         chart = yaml.safe_load((ROOT / "charts" / name / "Chart.yaml").read_text())
         assert (name, chart["version"], chart["appVersion"]) == (name, version, version)
-    for name in ("Dockerfile", "docs/install.md", "docs/gitops-argocd.md", "manifests/install/operator.yaml"):
+    for name in ("Dockerfile", "docs/install.md", "docs/gitops.md", "manifests/install/operator.yaml"):
         tags = set(re.findall(r"(?:lockflight[:-]|REPOSITORY:|@v|tags/v)(\d+\.\d+\.\d+)", (ROOT / name).read_text()))
         assert tags <= {version}, name
 

@@ -216,7 +216,7 @@ def ensure_deployers(cluster: Cluster, name: str | None, progress: Progress) -> 
 def ensure_sample_stack(cluster: Cluster, deployer: str, cluster_name: str) -> str:
     """Create the stack of the tool's page in the documentation, unless it exists. Returns what to try next."""
     tool, stack = DEPLOYER_TOOLS[deployer], _SAMPLE_STACK
-    page = f"docs/deploy-with-{deployer}.md"
+    page = "docs/try-deployers.md"
     listing = ("get", "environments.lockflight.dev", "-n", stack, "-o", "jsonpath={.items[*].metadata.name}")
     if cluster.kubectl(*listing):
         return f"Stack {stack} exists, and was left as it is. To deploy another one with {tool.title}, see {page}."

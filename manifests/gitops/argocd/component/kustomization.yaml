@@ -1,4 +1,4 @@
-# Health of Lockflight's kinds for an Argo CD that kustomize installs: name this component there. docs/gitops-argocd.md
+# Health of Lockflight's kinds for an Argo CD that kustomize installs: name this component there. docs/gitops.md
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 configMapGenerator:
