@@ -1,6 +1,10 @@
 """Run every suite, or those that are named, and end with a table. The exit code is 0 only if all of them passed.
 
 A suite that has passed on this commit, without changes to its files, is not run again.
+
+Suites use the embedded cluster and their full extent, whatever KUBECONFIG, KIND, SHARD, FROM, MINUTES, or KUBERNETES
+say. After Ctrl-C, a suite has a minute to clean up; a second Ctrl-C ends that. On macOS, a cluster that was started
+detached may then be left: `make clean` stops it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Connects all parts: the only module that knows which adapter implements which port."""
+"""Connects the operator's parts: its only module that knows which adapter implements which port."""
 
 import asyncio
 import os

@@ -1,4 +1,9 @@
-"""Start all five processes from the operator's image, as the charts do, and wait until each one is ready."""
+"""Start all five processes from the operator's image, as the charts do, and wait until each one is ready.
+
+Command, user, read-only root, environment, mounts, and service account are those of each Deployment. Unlike pods, the
+processes share the machine's network, and have no memory limit. Without --image, the image is built without Docker
+(Linux, as root); it then has this machine's Python, and there is no seccomp profile.
+"""
 
 import argparse
 import os

@@ -106,7 +106,7 @@ class Actions(Events):
             return
         lost = {each.version for each in model.promotions.values() if each.is_lost}
         if version in lost:
-            # Records from after the backup prove nothing (ADR 0229), so people go back further.
+            # Records from after the backup prove nothing, so people go back further.
             proven = set.intersection(*({*target.verified} for target in places)) - lost
             version = max((each for each in proven if order(each) < order(version)), key=order, default="")
             if not version or any(order(each) > order(version) for target in places for each in target.irreversible):

@@ -1,4 +1,8 @@
-"""Renews the tokens of connections to other clusters. Each token requests its own successor."""
+"""Renews the tokens of connections to other clusters. Each token requests its own successor.
+
+EKS and GKE limit tokens to a day or two, and cloud logins differ for each pair of platforms. A successor has the same
+lifetime and is bound to the same object, so renewal removes no way to revoke it.
+"""
 
 import asyncio
 import base64

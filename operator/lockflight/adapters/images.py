@@ -1,4 +1,7 @@
-"""Implements the Images port: asks registries for the digests of image tags, with the logins that charts use."""
+"""Implements the Images port: asks registries for the digests of image tags, with the logins that charts use.
+
+The client is our own, because the Helm engine, which has a library for it, is not everywhere that the operator runs.
+"""
 
 import asyncio
 import hashlib

@@ -1,4 +1,8 @@
-"""Chooses the login for a registry or a chart repository: the pod's cloud identity, or an entry of the Secret."""
+"""Chooses the login for a registry or a chart repository: the pod's cloud identity, or an entry of the Secret.
+
+A cloud's token goes only to hosts that the platform team names exactly. Stacks write releases, and anybody can have a
+registry that fits a pattern such as ``*.azurecr.io``.
+"""
 
 import asyncio
 import base64

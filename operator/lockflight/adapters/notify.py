@@ -1,4 +1,8 @@
-"""Implements the Notify port: HTTP requests, and mail by SMTP."""
+"""Implements the Notify port: HTTP requests, and mail by SMTP.
+
+A host is checked after its name was resolved, because a name that was allowed yesterday may lead into the cluster
+today. Libraries for chat services would add more than the few lines that build a message.
+"""
 
 import asyncio
 import smtplib

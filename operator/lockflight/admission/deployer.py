@@ -1,6 +1,11 @@
 """Limits for the virtual users of a target namespace, and who can impersonate them.
 
 What a chart can violate is also refused while planning: see policy/plans/add_ons.py.
+
+Policies cannot read an Environment. So what it allows beyond its namespace is a permission on a virtual resource
+(``clusterresources``, ``furtherresources``), and rights that a deployer holds only to pass them on let it write
+nothing. For roles with wildcards, it gets ``escalate`` and ``bind`` by name: with the wildcards themselves, it could
+impersonate everybody, which no policy sees.
 """
 
 from collections.abc import Iterator

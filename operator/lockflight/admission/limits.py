@@ -1,6 +1,10 @@
 """Limits that follow a line of a profile, as CEL: which objects a controller may write, and which of their fields.
 
 The variables are evaluated only for a request that matches a line with limits.
+
+One fixed text reads them, so profiles stay data: a platform team's own CEL with an error would refuse every write in
+production. Helm's objects are recognized by their field manager, because controllers copy Helm's labels. Annotations of
+namespaces cannot have limits, because target clusters with older policies would ignore the whole annotation.
 """
 
 from typing import Final

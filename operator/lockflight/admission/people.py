@@ -1,4 +1,9 @@
-"""Lists in status that people write: who can append what. The policies are generated from one table."""
+"""Lists in status that people write: who can append what. The policies are generated from one table.
+
+A cluster administrator holds every verb, but sits on no board. So a decision also checks a verb and a resource that
+nobody is ever given, and refuses whoever has them by wildcard. ``govern``, ``lift``, and ``bind`` may be held by
+wildcard, because whoever installs a stack writes its rules.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -1,6 +1,10 @@
 """The objects of Argo CD and Flux: whatever has the account of a target applies the pinned digest, or nothing.
 
 A policy sees one object at a time, so each object carries its own proof: the annotation that only Lockflight can set.
+
+The pin has a virtual user of its own, because charts run as the deployer, and could read the tool's objects with
+``lookup``. A pinned object is locked as long as its account has the permission ``deploy`` on the target: the authorizer
+is the only other state that a policy can read.
 """
 
 from collections.abc import Iterator, Sequence

@@ -2,6 +2,9 @@
 
 A mutating webhook can change anything in a request that it is called for. So the API server calls it only if a stamp
 is missing or wrong: what ``kubectl lockflight`` and the web pages send is complete, and never gets there.
+
+A new stamping policy needs a function in admission/stamps.py, and a condition here. Each pod publishes its own
+certificate, because Argo CD renders charts without ``lookup``, and kustomize has no hooks.
 """
 
 import re

@@ -1,4 +1,8 @@
-"""What permitted a promotion to start. It is written with the intent, and sealed in the audit record of the start."""
+"""What permitted a promotion to start. It is written with the intent, and sealed in the audit record of the start.
+
+Only the gates know who counts, so the start states it, and nothing works it out again. It is in the status, and not
+only in the audit record, so that an operator that resumes after a crash seals what the gates saw.
+"""
 
 from typing import Annotated, Literal
 

@@ -1,4 +1,8 @@
-"""Finds the operator's namespace and the caller's stacks, and the stack of a command that is given none."""
+"""Finds the operator's namespace and the caller's stacks, and the stack of a command that is given none.
+
+A given namespace is questioned only after a command has failed there, which saves a request. Only a command that reads
+is then repeated in the caller's only stack: a rollback that was meant for another team must not hit their own.
+"""
 
 from contextlib import suppress
 from difflib import get_close_matches

@@ -1,4 +1,8 @@
-"""Reads tickets in batches, and writes their readings and decisions into the changes."""
+"""Reads tickets in batches, and writes their readings and decisions into the changes.
+
+Tickets are read by their IDs. Asking only for what has changed would show neither a deleted ticket nor an approval that
+leaves the ticket's own time unchanged.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

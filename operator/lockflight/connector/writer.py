@@ -1,4 +1,9 @@
-"""Carries out tasks in a change system. Each can be interrupted anywhere, and is then carried out again."""
+"""Carries out tasks in a change system. Each can be interrupted anywhere, and is then carried out again.
+
+Neither system creates a ticket idempotently. So a random key is saved first, and goes into the title. After a lost
+answer, the connector looks for it, and creates again only after a definite refusal, or five minutes in which nothing
+has appeared. A request that takes effect later than that can still make a second ticket.
+"""
 
 import secrets
 from dataclasses import dataclass

@@ -57,7 +57,7 @@ DEBOUNCE_START = timedelta(seconds=2)
 """The same after a promotion has started. If it ends earlier, everything is updated once instead of twice."""
 DEBOUNCE_CROWDED = timedelta(seconds=30)
 """How long releases and environments may lag behind their promotions while many wait for a deployment slot. Gates do
-not rely on that status. Changes never wait like this: see docs/adr/0177."""
+not rely on that status. Changes never wait like this: the API server relies on their phase to refuse edits."""
 RESYNC_TURNS = 12
 """Promotions that wait for a watch event are added by every 12th resync: by default, once an hour."""
 

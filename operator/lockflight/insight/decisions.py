@@ -1,4 +1,8 @@
-"""What people's decisions write into a change: the same for the command line and the web pages."""
+"""What people's decisions write into a change: the same for the command line and the web pages.
+
+A deferral is a withdrawal with ``deferred: true``. A fourth value of ``decision`` would have to be understood by every
+policy and older program, and a withdrawal is already known not to count.
+"""
 
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, Literal

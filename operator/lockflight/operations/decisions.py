@@ -1,6 +1,9 @@
 """Approves, ratifies, rejects, defers, withdraws, confirms, signs off, and reviews, for the commands and the pages.
 
 The API server has the last word. What is refused here is refused earlier, and in plain words.
+
+Unlike the pages, a command with ``--yes`` may reject without a reason. Failing would break released scripts in the
+unsafe direction, and a default text would record words that nobody said.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

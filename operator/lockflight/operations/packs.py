@@ -1,4 +1,8 @@
-"""Collects the files of an evidence pack."""
+"""Collects the files of an evidence pack.
+
+The pack of a period has an unbroken part of each chain, with all tiers. Leaving some out would break the links, and
+their hashes alone would not show that nothing in production is missing.
+"""
 
 import gzip
 import io

@@ -2,6 +2,10 @@
 
 Authlib builds the requests and checks the claims of ID tokens, and joserfc checks their signatures. The API server
 checks each token again, and only it says who somebody is.
+
+Authlib's complete clients are not used, so that requests have the same proxy, CAs, and limits as all others. No fixed
+list of scopes works: Entra ID and Keycloak refuse ``groups``, and Dex sends no groups without it. A renewed token's
+``auth_time`` and ``nonce`` are not compared, so that a provider that changes them logs nobody out.
 """
 
 from collections.abc import AsyncIterator, Callable, Mapping

@@ -1,4 +1,8 @@
-"""What protects the pages in a browser: response headers, and checks of where a request comes from."""
+"""What protects the pages in a browser: response headers, and checks of where a request comes from.
+
+There is no form token: all browsers send ``Origin`` with forms, and a token in a compressed page could be guessed from
+its size. No header stops a script on our own pages; escaping and the Content-Security-Policy keep those out.
+"""
 
 from collections.abc import Collection
 from typing import Final

@@ -1,4 +1,9 @@
-"""Keeps the token of the connection to another cluster valid: the hub's there, or the agent's on the hub."""
+"""Keeps the token of the connection to another cluster valid: the hub's there, or the agent's on the hub.
+
+Renewed tokens go into a Secret of their own: Git or a secret store would overwrite the configured one, and whoever may
+write that one can change the server's address. The operator renews for agents, too, which may not reach the hub's API
+server.
+"""
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,4 +1,8 @@
-"""Finds what must not be released as a manifest, and leaves out what belongs to the cluster."""
+"""Finds what must not be released as a manifest, and leaves out what belongs to the cluster.
+
+Objects in another namespace are refused, because moving them would miss references to it. Secrets with data are
+refused, because whoever can pull the chart can read all overlays.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

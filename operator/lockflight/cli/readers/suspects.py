@@ -1,4 +1,8 @@
-"""Tells whether a file of an unknown kind may be a report: any report has to use some words to state its results."""
+"""Tells whether a file of an unknown kind may be a report: any report has to use some words to state its results.
+
+A list of known reports would miss each new tool, and refusing every unknown file would stop most pipelines that name a
+build folder.
+"""
 
 import re
 from collections.abc import Collection, Iterable

@@ -1,4 +1,8 @@
-"""The same rules with their dates laid around now, so that people can try a release train on any day."""
+"""The same rules with their dates laid around now, so that people can try a release train on any day.
+
+The train moves, not the clock: another clock would disagree with the API server, whose timestamps decide trains and
+lead times. The result is only printed, so that its dates do not end up in Git.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

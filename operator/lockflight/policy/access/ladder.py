@@ -1,4 +1,9 @@
-"""The access ladder: the closer to production, the less access people have. Checked against the actual RBAC objects."""
+"""The access ladder: the closer to production, the less access people have. Checked against the actual RBAC objects.
+
+Levels follow from the rules of the roles, not from their names. Programs are listed but do not close the gate, because
+every cluster has controllers with rights everywhere. Users of the control plane are ignored by name: ignoring everybody
+with their roles would hide people who can enter every pod.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,4 +1,8 @@
-"""A healthy soak. The checks belong to the environment that requires it, the measurements to the promotion upstream."""
+"""A healthy soak. The checks belong to the environment that requires it, the measurements to the promotion upstream.
+
+The checks are rules of the environment that requires them, but are measured upstream. So those who govern production
+decide what healthy means, and the gate stays a pure function of recorded facts.
+"""
 
 import math
 from collections.abc import Iterable, Sequence

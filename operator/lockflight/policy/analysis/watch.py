@@ -1,4 +1,8 @@
-"""The watch period after a deployment: its start, and its result."""
+"""The watch period after a deployment: its start, and its result.
+
+With several clusters, each has a watch period of its own, even without a pause: one that began after the last cluster
+could not stop anything.
+"""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime

@@ -1,4 +1,8 @@
-"""Which approvals of a change have a condition, and how people confirm one. ``Ballot`` decides whether it is met."""
+"""Which approvals of a change have a condition, and how people confirm one. ``Ballot`` decides whether it is met.
+
+A confirmation is an approval with ``confirms``, so all policies for approvals apply, and nobody starts a deployment
+without standing behind it. A condition stays a comment, because a field would leave those of older commands unenforced.
+"""
 
 import json
 from collections.abc import Iterable, Mapping

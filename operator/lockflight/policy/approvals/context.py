@@ -1,6 +1,9 @@
 """What approvers of a change rely on besides what would be applied: how it is watched, and what has failed.
 
 The context of each plan is part of the change's digest, so approvals end with it. See ADR 0217.
+
+A plan that an earlier version stored gets a ``formerContext``, from the rules that the audit trail shows for its first
+approval. While the context equals that, the change keeps its digest.
 """
 
 from collections.abc import Collection, Iterable, Sequence

@@ -1,4 +1,8 @@
-"""What the audit trail keeps against a release, so that neither creating it again nor a restore removes it."""
+"""What the audit trail keeps against a release, so that neither creating it again nor a restore removes it.
+
+Refusing to delete the Release instead would block GitOps tools, and would not help after a restore. A hold returns in
+the status, because the operator may not change a spec. What is reported and deleted while no operator runs is lost.
+"""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Final

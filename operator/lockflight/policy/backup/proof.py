@@ -2,6 +2,10 @@
 
 Records up to the ends that the backup names are covered by its signature: only they can prove a decision. Later records
 are not signed, so they can only take something away.
+
+Records from after the backup are not signed, so they prove no passage, and no rollback leads to such a release.
+Otherwise, whoever writes to the archive could mark a release as verified. Helm's labels are no proof either: whoever
+can write Secrets in the target can set them.
 """
 
 from collections import defaultdict

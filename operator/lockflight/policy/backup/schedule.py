@@ -1,4 +1,9 @@
-"""When the operator makes a backup by itself, and when the last one is too old."""
+"""When the operator makes a backup by itself, and when the last one is too old.
+
+The leader makes the backups: a CronJob would need an account that may patch the operator's namespace, and would give
+orders during a restore. None is made while the archive has audit records that the hub lacks, so that a new hub does not
+hide the last good one.
+"""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -2,6 +2,8 @@
 
 The operator stores it in ``status.history``, so that whoever can read the change sees all of it, also after the objects
 in which it happened were deleted. The decisions on the change itself are not stored twice: see ``decision_events``.
+
+The history is not part of the plan digest, or every sign-off would void approvals and replace the ticket.
 """
 
 from collections import defaultdict

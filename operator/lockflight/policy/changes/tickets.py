@@ -1,4 +1,9 @@
-"""The tickets of a change: which one stands for its plan, whether it needs one, and which link may be shown."""
+"""The tickets of a change: which one stands for its plan, whether it needs one, and which link may be shown.
+
+A start needs a fresh reading. The operator asks for one by writing its own time, which the connector copies into the
+reading, so its age is known on one clock, and waiting costs no writes. With one heartbeat for all tickets, a ticket
+that cannot be read would either close all gates or be vouched for wrongly.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta

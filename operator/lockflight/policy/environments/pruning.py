@@ -2,6 +2,10 @@
 
 Helm, Argo CD, and Flux delete what one component no longer has, at once. But they all ask the live object first. So it
 is marked as spared, and Lockflight deletes it when the whole release is ready, unless a component has it by then.
+
+A list of objects to skip would need a second mechanism for the tools, and Helm's ``--take-ownership`` also takes the
+objects of other applications. Deleting after the verification would test a state that never runs. Objects that could
+block the rollout, such as an old pod that holds a volume, are left to the deployer.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

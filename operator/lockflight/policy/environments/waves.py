@@ -1,6 +1,9 @@
 """Waves: the deployments to an environment with several clusters, one after the other, by a single promotion.
 
 Between two clusters, the promotion waits as it did before the first one, and the same gates decide about each start.
+
+What was deployed carries the digest of all plans in each cluster, so another promotion of the release sees where
+nothing is left to do. External steps are not supported, because their results would not say for which cluster they are.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -2,6 +2,9 @@
 
 The gates RollbackPlan and Hold, the cover of a change for its rollback, the back-out after a failure, the rollback
 after a failed watch period, and the commands all ask ``way_back``.
+
+A rollback never leads to a higher version: it skips evidence, soak, and sign-offs, so it could bring back what was just
+rolled back. Treating that as a deployment would need an exception wherever the action is asked for.
 """
 
 from collections.abc import Collection, Iterable, Mapping

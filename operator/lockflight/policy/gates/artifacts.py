@@ -1,4 +1,8 @@
-"""Gate Artifacts: charts and images are pinned, and are the ones that passed upstream."""
+"""Gate Artifacts: charts and images are pinned, and are the ones that passed upstream.
+
+A digest alone identifies an image only in ``entry.images.registries``. If any registry counted, a release would decide
+which host production depends on to start its pods.
+"""
 
 from collections.abc import Callable, Collection, Iterable
 from datetime import datetime

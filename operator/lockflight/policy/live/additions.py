@@ -2,6 +2,8 @@
 
 An accepted addition is copied into the manifest before the comparison. So it can only excuse itself: whatever else
 differs is still found, and paths still lead to the same fields of the live object.
+
+Mounts are accepted in a fixed list of folders, because Lockflight does not know where an image keeps its program.
 """
 
 import copy

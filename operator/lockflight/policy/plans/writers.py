@@ -2,6 +2,9 @@
 
 Anybody can choose the name of a field manager, so it only tells that the deployer did not write a field. Who else
 could have written it follows from the guard.
+
+Where that cannot be proven, a key is reported, and stays. A mark of emergency access on the whole object would not do:
+reverting a person's key would delete the application's.
 """
 
 import copy

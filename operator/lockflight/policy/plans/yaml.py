@@ -3,6 +3,9 @@
 They use sigs.k8s.io/yaml, which follows YAML 1.1 with exceptions: ``yes`` is true, ``0777`` is octal, ``12:30`` is
 text, the last of several equal keys counts, and keys become text. Whatever they read differently from one time to the
 next, and tags that hide what stands there, are refused.
+
+Whatever is read differently than Helm reads it is a way around the gates, and PyYAML's own reader supports another
+subset of YAML. Tests compare the results with kubectl's.
 """
 
 import base64

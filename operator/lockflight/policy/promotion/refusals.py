@@ -2,6 +2,9 @@
 
 It asks the operator's own gates, but believes only the verdicts that depend on nothing that people cannot read. In
 doubt, it finds nothing, and the operator decides.
+
+Creating the promotion to get its verdict would leave rejected objects in the audit trail, and could not fill a form. A
+webhook would make every write depend on the operator.
 """
 
 from collections.abc import Iterator

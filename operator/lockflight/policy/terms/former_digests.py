@@ -3,6 +3,9 @@
 A stored digest is kept for as long as its own computation gives it for today's inputs. See ADR 0189.
 
 This module repeats some of today's code on purpose: its results must never change.
+
+A digest is not kept if the plan has something that the earlier version did not cover, or if a correction changes what
+is applied. Version 1 rendered charts with the values from Secrets, so checking it does that, too.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

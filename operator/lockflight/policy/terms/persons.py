@@ -2,6 +2,10 @@
 
 ``admission/persons.py`` generates the same function in CEL from the tables here, so their regular expressions use only
 what Python and RE2 have in common. They apply to names in lower case.
+
+Additions are chart values: policies cannot read a rule object, and have to enforce four eyes without trusting the
+operator. Their patterns know only ``*``, because CEL in Kubernetes 1.30 has no capture groups, and Python's regular
+expressions can take exponential time. Names are compared in pairs, since ``sam`` may be either of two persons.
 """
 
 import re

@@ -1,4 +1,8 @@
-"""The OCI artifact with the objects of one component, and what cannot be in it."""
+"""The OCI artifact with the objects of one component, and what cannot be in it.
+
+It is a function of the recorded objects, so a rollback can build it again. Its digest is not in the plan digest,
+because it differs between an installation and an upgrade.
+"""
 
 import hashlib
 import json

@@ -1,4 +1,8 @@
-"""The picture of the pipeline: of a stack, and of one application with the timeline of a release."""
+"""The picture of the pipeline: of a stack, and of one application with the timeline of a release.
+
+Nodes are HTML, and only the lines are SVG: text in SVG does not wrap, and a layout in the browser would need a script.
+The slots of a column share its height equally, so the server knows in percent where each line ends.
+"""
 
 import asyncio
 from collections.abc import Iterable

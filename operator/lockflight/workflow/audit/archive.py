@@ -1,4 +1,9 @@
-"""Regular work on the audit trail: archive it, post checkpoints, and prune it."""
+"""Regular work on the audit trail: archive it, post checkpoints, and prune it.
+
+Years of records do not belong in etcd, but the chain has to stay verifiable. So records leave only from its start,
+after they were read back from the archive. First, an Archived record names the last one to go, and keeps what is needed
+to avoid recording anything twice.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Mapping, Sequence

@@ -1,6 +1,12 @@
 """The audit trail: one hash chain of AuditRecords per stack, in the root namespace.
 
 Helm actions are recorded before they start, everything else as soon as it is in the cluster.
+
+A deployment without a record must not exist, but any other record that is written early could describe a decision that
+is then made differently. Object, action, and key identify a record, so writing it again has no effect.
+
+A record's name has its sequence number, so the API server's unique names keep two operators from forking a chain,
+without a lock. Records of different stacks are ordered only by their time.
 """
 
 import asyncio

@@ -1,4 +1,8 @@
-"""Makes backups, and keeps them in the archive."""
+"""Makes backups, and keeps them in the archive.
+
+Without a checkpoint key, the signing key is derived from the key for digests of secret values, which a restore needs
+anyway. A key in the archive would let whoever writes there forge approvals.
+"""
 
 import asyncio
 from collections.abc import Mapping, Sequence

@@ -2,6 +2,10 @@
 
 The status of these objects shows the same, but only after they were reconciled. On a busy operator, promotions come
 first.
+
+So what gates need is computed again before a start. Waiting for the other reconciliations would delay every promotion,
+and could not tell when they are complete. A new gate that reads such status needs a case in
+tests/workflow/test_outdated_status.py.
 """
 
 from collections.abc import Mapping

@@ -2,6 +2,14 @@
 
 It runs at startup, when an admission object changes, every minute, and right before each deployment. In a minute, it
 sends a limited number of forged requests: if there are more stacks, they take turns.
+
+A watch shows only that a policy is registered, and a trial says nothing about a namespace that a binding excludes, so
+both are needed. Guarded namespaces are tried as ``lockflight:probe``: RBAC would refuse the operator first, and the
+deployer may write.
+
+The API does not show policies that are loaded from files. So their folder has one more, which refuses a certain Lease
+with the digest of them all. Only one API server answers each time, so another one that lacks the files is found only
+when a request happens to reach it.
 """
 
 import asyncio

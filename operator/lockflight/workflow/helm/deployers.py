@@ -1,4 +1,8 @@
-"""Choose the deployer of a component, and deploy with Helm."""
+"""Choose the deployer of a component, and deploy with Helm.
+
+Helm carries out a rollback across a switch of deployers: the new tool may be what failed, and the previous one has lost
+its rights.
+"""
 
 from collections.abc import Collection, Sequence
 from contextlib import suppress

@@ -2,6 +2,9 @@
 
 Helm's new revision records them with the values that they keep. So they are no drift afterwards, and the next release
 is compared with what really runs.
+
+If the engine retried without a refused field, Argo CD and Flux would need a second mechanism, and the audit record
+would come too late.
 """
 
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""Before Helm applies: compare what it would apply with the plan, and take over fields that others added."""
+"""Before Helm applies: compare what it would apply with the plan, and take over fields that others added.
+
+Helm's apply then removes those fields. A patch of our own would restart the pods twice.
+"""
 
 import asyncio
 from collections.abc import Collection, Sequence

@@ -1,4 +1,8 @@
-"""The channel of a Notifier, whose address and credentials are in a Secret: its state, and sending through it."""
+"""The channel of a Notifier, whose address and credentials are in a Secret: its state, and sending through it.
+
+Address and credentials are in the same Secret, so nobody can have credentials that they cannot read sent to a server of
+their own. The operator's workload identity is never used, because every stack could then use it.
+"""
 
 from contextlib import suppress
 from dataclasses import dataclass, field, replace

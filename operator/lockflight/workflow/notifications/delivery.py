@@ -2,6 +2,8 @@
 
 The audit trail is the outbox for what happened, and objects show what decisions are needed. The status of a Notifier
 says how far both were reported, so a restart loses nothing, and repeats one message at most.
+
+A queue of messages in the status would need a write for each event, and could grow without limit.
 """
 
 import asyncio

@@ -1,4 +1,8 @@
-"""Render a component, read values from ConfigMaps and Secrets, and keep secret values out of messages."""
+"""Render a component, read values from ConfigMaps and Secrets, and keep secret values out of messages.
+
+Each chart is rendered as for an installation and as for an upgrade, and the plan covers both, so it does not change
+with what runs.
+"""
 
 import asyncio
 import json

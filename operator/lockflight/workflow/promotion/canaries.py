@@ -1,6 +1,10 @@
 """Wait for the canaries of a promotion, whichever deployer applied them, and stop them when it is backed out.
 
 Everything is judged from the live objects and the promotion's status, so another process can continue at any time.
+
+No deployer waits for a canary: Helm cannot read a Rollout's status, Argo CD calls a paused one suspended, and people
+have to decide in the middle of it. To resume or skip is an attestation, because that list is already stamped, checked,
+audited, and backed up.
 """
 
 import asyncio

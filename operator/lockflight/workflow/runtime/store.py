@@ -1,6 +1,10 @@
 """An in-memory cache of all watched objects, with indexes.
 
 It can be stale: read from the API server again before anything irreversible.
+
+It notes what each reconciliation reads, also if nothing was found, and repeats that when one of these objects changes.
+A list of triggers would need an entry for every read, and a missing one would leave a release waiting. So read through
+a narrow index instead of filtering a list.
 """
 
 import operator

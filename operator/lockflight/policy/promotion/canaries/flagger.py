@@ -2,6 +2,9 @@
 
 Its status names no generation, and keeps the phase of the last run until Flagger notices a change. So a Canary is
 complete when the primary copies equal the objects that were applied, whatever the phase says.
+
+It is steered through ``status.failedChecks`` and ``spec.skipAnalysis``, which Flagger does not offer for that. ``make
+test-canaries`` shows whether a new version still follows them.
 """
 
 import json
