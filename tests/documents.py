@@ -13,6 +13,8 @@ import yaml
 ROOT = Path(__file__).resolve().parent.parent
 
 _FENCE = re.compile(r"^```yaml\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+_CODE_BLOCK = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
+_LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
 
 
 @dataclass(frozen=True)
@@ -30,6 +32,29 @@ class Example:
 def pages() -> list[Path]:
     """All pages for users, README first."""
     return [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+
+
+def prose(page: Path) -> str:
+    """The text of a page outside its code blocks."""
+    return _CODE_BLOCK.sub("", page.read_text(encoding="utf-8"))
+
+
+def links(page: Path) -> list[str]:
+    """The addresses of a page's links and pictures."""
+    return _LINK.findall(prose(page))
+
+
+def resolves(page: Path, link: str) -> bool:
+    """Whether a relative link on ``page`` leads to a file, and to one of its headings if it has an anchor."""
+    target, _, anchor = link.partition("#")
+    found = (page.parent / target).resolve() if target else page
+    return found.exists() and (not anchor or anchor in _anchors(found))
+
+
+def _anchors(page: Path) -> set[str]:
+    """The anchors of a page's headings, as they are made from their words."""
+    headings = re.findall(r"^#+ (.*)$", prose(page), re.MULTILINE)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def parsed(text: str | bytes) -> list[Any]:

@@ -1,6 +1,5 @@
 """Examples in the documentation are valid, and links lead to existing pages."""
 
-import re
 from pathlib import Path
 from typing import Any
 
@@ -9,10 +8,7 @@ import pytest
 from lockflight.api.changerequest import ChangeRequestSpec
 from lockflight.api.common import ChangeType
 from lockflight.api.kinds import BY_NAME, KINDS, Kind
-from tests.documents import ROOT, Example, examples, pages
-
-_LINK = re.compile(r"(?<!\!)\[[^\]]*\]\(([^)\s]+)\)")
-_FENCE = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
+from tests.documents import ROOT, Example, examples, links, pages, resolves
 
 
 def _name(path: Path) -> str:
@@ -44,20 +40,5 @@ def test_a_kind_has_a_page_with_an_example(kind: Kind) -> None:
 
 @pytest.mark.parametrize("page", pages(), ids=_name)
 def test_links_lead_somewhere(page: Path) -> None:
-    text = _FENCE.sub("", page.read_text(encoding="utf-8"))
-    broken = [link for link in _LINK.findall(text) if "://" not in link and not _resolves(page, link)]
+    broken = [link for link in links(page) if "://" not in link and not resolves(page, link)]
     assert broken == []
-
-
-def _resolves(page: Path, link: str) -> bool:
-    target, _, anchor = link.partition("#")
-    found = (page.parent / target).resolve() if target else page
-    if not found.exists():
-        return False
-    return not anchor or anchor in _anchors(found)
-
-
-def _anchors(page: Path) -> set[str]:
-    """The anchors of a page's headings, as they are made from their words."""
-    headings = re.findall(r"^#+ (.*)$", _FENCE.sub("", page.read_text(encoding="utf-8")), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
