@@ -33,6 +33,7 @@ from lockflight.cli.process_template import write_setup
 from lockflight.insight.process.conflicts import Finding, find_conflicts
 from lockflight.insight.process.rehearsal import rehearse as rehearsed
 from lockflight.insight.process.rules import PendingRule, Process, Rule, name_of
+from lockflight.memory import files
 from lockflight.policy.calendar.times import InvalidTime
 
 _helm_option = click.option(
@@ -147,10 +148,14 @@ def init(app: App, /, *, folder: Path, force: bool, offline: bool, helm: str, **
     output.line(f"After each edit, and in CI: {_command(app, f'process check {shlex.quote(str(folder))}')}")
 
 
+def _has_other_content(path: Path, text: bytes) -> bool:
+    return path.exists() and (path.stat().st_size != len(text) or files.read(path, len(text)) != text)
+
+
 def _write(texts: Mapping[str, bytes], *, force: bool) -> None:
     """Write all files, or none if one would lose its content. Raises CliError."""
     try:
-        different = [name for name, text in texts.items() if Path(name).exists() and Path(name).read_bytes() != text]
+        different = [name for name, text in texts.items() if _has_other_content(Path(name), text)]
         if different and not force:
             names = ", ".join(different)
             msg = f"nothing was written, because this would replace {names}: name another folder, or add --force"

@@ -91,7 +91,8 @@ as its approvals and its review. Where the chain began in the period, or had no 
 
 What this report says about other changes, such as an earlier rejection or a later rollback, and about the comparison
 with Helm's storage, can rest on records outside that part. So can the rules that were in force. For whole chains, run
-`lockflight audit export` without a period. objects/ has the objects of the listed changes, as of the export."""
+`lockflight audit export --to FOLDER` without a period. objects/ has the objects of the listed changes, as of the
+export."""
 
 
 def _readable_chains(app: Session, root: str, archive: Archive | None) -> dict[str, list[AuditRecord]]:

@@ -34,6 +34,7 @@ CASES = {
     "guard policies --values": "guard policies out --values FILE",
     "guard try --audit-log": "guard try a --audit-log FILE",
     "upgrade check --values": "upgrade check --values FILE",
+    "process check paths": "process check FILE --offline",
     "doctor --values": "doctor --values FILE",
     "tickets check --file": "tickets check --file FILE",
     "audit verify --checkpoint": "audit verify --checkpoint FILE",
@@ -47,17 +48,18 @@ CASES = {
 }
 SAME = re.compile(
     r".* --(font|archive-keys|key|checkpoint|stack-values|manifests)"
-    r"|emergency deploy --values|stack rights --env-values"
+    r"|emergency deploy --values|stack rights --env-values|process rehearse paths"
 )
 """Read by the same function as in one of the cases."""
 NOT_A_FILE_TO_READ = re.compile(
     r"(cab|report|audit) \S+ --(file|to)|.* --(sign|ics|save-values|output-dir|clone|login|archive|kubeconfig)"
-    r"|guard policies folder|dev push chart"
+    r"|guard policies folder|dev push chart|process init folder"
 )
 """What is written, folders, and what has a test of its own."""
 OWN_READS = {
     ("reference.py", "page.read_text"),
     ("stack_values.py", "(asset('charts/lockflight-stack') / 'values.yaml').read_text"),
+    ("process_sources.py", "(asset('charts/lockflight') / 'values.yaml').read_text"),
     ("client.py", "_NAMESPACE_FILE.read_text"),
     ("client.py", "Path(settings.ssl_ca_cert).read_bytes"),
     ("client.py", "answer.read"),

@@ -20,8 +20,8 @@ def made(name: str, *numbers: int, remediation: str | None = None) -> Promotion:
     return found.model_copy(update={"status": status.model_copy(update={"components": (row,)})})
 
 
-def target(number: int) -> TargetStatus:
-    return TargetStatus.model_construct(revisions=(_Row(API, number),))
+def target(number: int, promotion_uid: str = "uid-one") -> TargetStatus:
+    return TargetStatus.model_construct(revisions=(_Row(API, number),), promotion_uid=promotion_uid)
 
 
 class _Row:
@@ -52,6 +52,9 @@ FIRST, SECOND = ONE.metadata.uid, TWO.metadata.uid
         # Its promotion was deleted: the original counts, a copy does not.
         ([TWO], [], ["gone", SECOND], [1, 2]),
         ([made("three", 3)], [], ["gone", "gone", "uid-three"], [1, 3]),
+        # A deleted promotion installed it anew. Only the one that the environment shows can have.
+        ([ONE], [target(1, "gone")], ["gone", "gone"], [1]),
+        ([ONE], [target(1, "gone")], ["forged"], []),
         # A revision that a chart brought, above everything that was recorded.
         ([ONE], [], [FIRST, "forged"], [1]),
     ],

@@ -68,8 +68,8 @@ def test_a_tool_prunes_neither_definitions_nor_what_helm_would_keep(site, option
     ("refused", "advice"),
     [
         (obj("Secret", stringData={"password": "hunter2"}), "ExternalSecret"),
-        (obj("Job", annotations={"helm.sh/hook": "pre-upgrade,test"}), "init container"),
-        (obj("Job", annotations={"argocd.argoproj.io/hook": "PreSync"}), "init container"),
+        (obj("Job", annotations={"helm.sh/hook": "pre-upgrade,test"}), "external step"),
+        (obj("Job", annotations={"argocd.argoproj.io/hook": "PreSync"}), "external step"),
         (obj("Job", spec={"ttlSecondsAfterFinished": 0}), "remove ttlSecondsAfterFinished"),
         (obj("Job", name=""), "set a name"),
         (obj("ConfigMap", data={"a": "hunter2 \x85"}), "U+0085"),

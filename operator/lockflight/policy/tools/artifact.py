@@ -138,10 +138,7 @@ def _causes(obj: Manifest, tool: str) -> Iterator[str]:
             "ExternalSecret or a SealedSecret"
         )
     elif is_hook(obj) or annotation(obj, "argocd.argoproj.io/hook"):
-        yield (
-            f"hooks do not run with {tool}, so use an init container, or a Job with the version in its name in a "
-            "component of its own"
-        )
+        yield f"hooks do not run with {tool}, so make a migration an external step, or use the deployer Helm"
     elif not at(obj, "metadata", "name"):
         yield f"{tool} cannot apply generateName, so set a name"
     elif obj.get("kind") == "Job" and at(obj, "spec", "ttlSecondsAfterFinished") is not None:

@@ -123,9 +123,9 @@ def _link(visit: Visit, query: trail.Query, *file: str, **changed: str) -> str:
 
 def _command(query: trail.Query) -> str:
     scope = query.scope
-    rest = f"audit population --from {query.first_day} --to {query.last_day}"
-    rest += f" --tier {scope.tier}" if scope.tier else ""
-    return "\n".join(f"lockflight -n {shlex.quote(stack)} {rest}" for stack in scope.stacks) or f"lockflight {rest}"
+    options = f"--from {query.first_day} --to {query.last_day}" + (f" --tier {scope.tier}" if scope.tier else "")
+    commands = (f"lockflight -n {shlex.quote(stack)} audit population {options}" for stack in scope.stacks)
+    return "\n".join(commands) or f"lockflight audit population {options}"
 
 
 async def _enter(visit: Visit) -> None:
