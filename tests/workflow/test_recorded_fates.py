@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from lockflight.api.auditrecord import AuditAction
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.promotion import Promotion
 from lockflight.insight.population import RecordedChange, recorded_changes
 from lockflight.insight.ratifications import Ratifications
@@ -85,3 +85,26 @@ async def test_an_approval_after_a_rejection_is_an_exception(fake: FakeWorld, is
     (entry,) = kind.entries
     assert entry.details == ("Rejected by alice (cab) in change first", "Then approved by bob (cab)")
     assert entry.cells[3].startswith(carried_out)
+
+
+async def test_what_happened_in_production_stays_listed_when_the_environment_gets_a_lower_tier(fake: FakeWorld) -> None:
+    await fake.environment("production", PRODUCTION)
+    await fake.settle()
+    (rules,) = [each for each in fake.records(AuditAction.RULES_CHANGED) if each.spec.subject.name == "production"]
+
+    def later(days: int, action: AuditAction, **facts: object) -> AuditRecord:
+        at = f"{rules.spec.instant + timedelta(days=days):%Y-%m-%dT%H:%M:%SZ}"
+        return rules.with_fields(
+            spec=AuditRecordSpec(**dict(rules.spec) | {"at": at, "action": action, "facts": facts})
+        )
+
+    records = [
+        rules,
+        later(1, AuditAction.ACCESS_GRANTED, environment="production", level="Admin"),
+        later(1, AuditAction.UNAUTHORIZED, environment="production", application="payments"),
+        later(2, AuditAction.RULES_CHANGED, spec={"tier": "Integration"}),
+    ]
+    scope = Scope(rules.spec.instant, rules.spec.instant + timedelta(days=3), "Production")
+    listed = recorded_changes(records, scope.begin, scope.end, scope.tier)
+    exceptions = find_exceptions(scope, listed, records, (), Ratifications())
+    assert [kind.key for kind in exceptions] == ["unauthorized", "access"]

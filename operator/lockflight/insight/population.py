@@ -13,16 +13,12 @@ from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.insight.recorded_fates import LOCKFLIGHT, RecordedFates, name_in
 from lockflight.policy.analysis.watch import is_inconclusive
-from lockflight.policy.approvals.required import same_person
-from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON
-from lockflight.policy.changes.authorization import counted_approvals
-from lockflight.policy.changes.emergency import emergency_approvers
+from lockflight.policy.changes.authorization import approvals_in_status, standing_approvals
+from lockflight.policy.changes.authorization import decider as decider
 from lockflight.policy.environments.fates import Fate
-from lockflight.policy.terms.persons import BUILT_IN
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
 """The columns of ``people`` and ``people_in``."""
@@ -82,18 +78,7 @@ def people_in(records: Sequence[AuditRecord]) -> tuple[str, ...]:
 
 def approvers(change: Mapping[str, Any]) -> tuple[str, ...]:
     """Who approved the current version and plan of a change and did not withdraw the approval."""
-    return _names(_standing_approvals(change))
-
-
-def _standing_approvals(change: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    last_decisions = {(decider(entry), str(entry.get("role"))): entry for entry in change.get("approvals") or ()}
-    return [
-        entry
-        for entry in last_decisions.values()
-        if entry.get("decision") == "Approved"
-        and change.get("planDigest") in (None, entry.get("planDigest"))
-        and (change.get("generation") is None or entry.get("generation") in (None, change["generation"]))
-    ]
+    return _names(standing_approvals(change))
 
 
 def describe_approval(entry: Mapping[str, Any]) -> str:
@@ -127,7 +112,7 @@ def _approvals_of_older_start(
 ) -> Sequence[Mapping[str, Any]]:
     """The standing approvals of those whom gate ChangeControl named. Which roles were required is not recorded."""
     facts = start.facts
-    standing = _standing_approvals(facts if start.action is AuditAction.STARTED else facts.get("change") or {})
+    standing = standing_approvals(facts if start.action is AuditAction.STARTED else facts.get("change") or {})
     verdict: Mapping[str, Any] = next(
         (each for each in facts.get("verdicts") or () if each.get("gate") == reasons.CHANGE_CONTROL), {}
     )
@@ -154,33 +139,6 @@ def _change_of(start: AuditRecordSpec) -> tuple[str, str]:
 
 def _approvals_of_starts(starts: Sequence[AuditRecordSpec]) -> list[Mapping[str, Any]]:
     return [approval for start in starts for approval in approvals_of_start(start, starts)]
-
-
-def approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
-    """The approvals that counted when the change was used, or else those that count now."""
-    status = change.status
-    sealed = {*(index for use in status.used_by for index in use.approvals or ()), *(status.counted_approvals or ())}
-    if sealed:
-        return [each.dump() for each in counted_approvals(change, sealed)]
-    uncounted = {each.index for each in status.uncounted_approvals or ()}
-    roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
-    entries = [{**entry.dump(), "index": index} for index, entry in enumerate(status.approvals)]
-    current = {"generation": change.metadata.generation, "planDigest": status.plan_digest, "approvals": entries}
-    standing = [
-        each for each in _standing_approvals(current) if each["index"] not in uncounted and each["role"] in roles
-    ]
-    # Where one board approves and ratifies, only the time tells them apart.
-    started_it = emergency_approvers(change) if change.spec.type is ChangeType.EMERGENCY else None
-    if not started_it:
-        return standing
-    return [each for each in standing if same_person(each.get("onBehalfOf") or each["by"]) in started_it]
-
-
-def decider(entry: Mapping[str, Any]) -> str:
-    """The ID of the person whose decision an entry is: as it was recorded, or else by the built-in forms of names."""
-    name, fact = (entry["onBehalfOf"], REPRESENTED_PERSON) if entry.get("onBehalfOf") else (entry.get("by"), PERSON)
-    identity = BUILT_IN.identify(str(name))
-    return str(entry.get(fact) or (identity.id if identity.is_person else name))
 
 
 def _distinct_names(*columns: Iterable[str | None]) -> tuple[str, ...]:
@@ -443,11 +401,29 @@ def _joined(rows: Iterable[RecordedChange]) -> Iterable[RecordedChange]:
 _UNKNOWN: Final = "unknown"
 
 
+class RecordedTiers:
+    """The tiers of environments over time. An environment can be created again in another tier."""
+
+    def __init__(self, records: Iterable[AuditRecord]) -> None:
+        self._versions: dict[tuple[str, str], list[tuple[datetime, str]]] = {}
+        for spec in (record.spec for record in records):
+            is_version = spec.action is AuditAction.RULES_CHANGED and spec.subject.kind == "Environment"
+            if is_version and (tier := (spec.facts.get("spec") or {}).get("tier")):
+                self._versions.setdefault((spec.stack, spec.subject.name), []).append((spec.instant, str(tier)))
+
+    def at(self, record: AuditRecordSpec, environment: object) -> str | None:
+        """The tier that an environment of the record's stack had at its time, or else the first that is known."""
+        versions = self._versions.get((record.stack, str(environment)))
+        if not versions:
+            return None
+        return next((tier for since, tier in reversed(versions) if since <= record.instant), versions[0][1])
+
+
 class _Context:
     """What other records say about the objects of a record."""
 
     def __init__(self, records: Sequence[AuditRecord]) -> None:
-        self._tiers: dict[tuple[str, str], str] = {}
+        self._tiers = RecordedTiers(records)
         self._ends: dict[tuple[str, str], AuditRecord] = {}
         self._reviews: dict[tuple[str, str], AuditRecord] = {}
         self._watched: dict[tuple[str, str, str], str] = {}
@@ -458,9 +434,7 @@ class _Context:
         for record in records:
             spec = record.spec
             change_key = spec.stack, spec.subject.uid
-            if spec.action is AuditAction.RULES_CHANGED and spec.subject.kind == "Environment":
-                self._tiers[spec.stack, spec.subject.name] = str((spec.facts.get("spec") or {}).get("tier", ""))
-            elif spec.action is AuditAction.APPLIED:
+            if spec.action is AuditAction.APPLIED:
                 self._targets.add((spec.stack, str(spec.facts.get("environment")), str(spec.facts.get("application"))))
                 self._starts.setdefault(change_key, []).append(spec)
                 self._under_change.setdefault(_change_of(spec), []).append(spec)
@@ -486,7 +460,7 @@ class _Context:
                 record=record,
                 kind=RecordedKind.REVERT,
                 environment=spec.subject.name,
-                tier=self._tier(spec.stack, spec.subject.name),
+                tier=self._tiers.at(spec, spec.subject.name),
                 application=str(facts.get("application", "")),
                 what=f"restored to the release of {facts.get('promotion')}",
                 change=_requested(facts),
@@ -507,7 +481,7 @@ class _Context:
             record=record,
             kind=_ACTIONS.get(str(facts.get("action")), RecordedKind.DEPLOYMENT),
             environment=environment,
-            tier=facts.get("tier") or self._tier(spec.stack, environment),
+            tier=facts.get("tier") or self._tiers.at(spec, environment),
             application=str(facts.get("application", "")),
             what=f"version {facts.get('version')}",
             change=facts.get("changeName"),
@@ -531,7 +505,7 @@ class _Context:
                 record=record,
                 kind=RecordedKind.ACTIVITY,
                 environment=str(environment),
-                tier=self._tier(spec.stack, str(environment)),
+                tier=self._tiers.at(spec, environment),
                 application=", ".join(activity.get("applications") or ()),
                 what=f"{activity.get('kind')}: {facts.get('title')}",
                 change=spec.subject.name,
@@ -552,7 +526,7 @@ class _Context:
             record=record,
             kind=RecordedKind.BY_HAND,
             environment=environment,
-            tier=self._tier(spec.stack, environment),
+            tier=self._tiers.at(spec, environment),
             application=application,
             what=f"{facts.get('object')}: {facts.get('what')}",
             change=spec.subject.name,
@@ -571,10 +545,7 @@ class _Context:
     def may_concern(self, record: AuditRecord, tier: str) -> bool:
         """Whether one of the environments that the record lists has that tier, or an unknown one."""
         names = record.spec.facts.get("environments") or ()
-        return any(self._tier(record.spec.stack, name) in (None, tier) for name in names)
-
-    def _tier(self, stack: str, environment: str) -> str | None:
-        return self._tiers.get((stack, environment)) or None
+        return any(self._tiers.at(record.spec, name) in (None, tier) for name in names)
 
 
 def _freezes_of_start(start: AuditRecordSpec) -> tuple[str, ...]:

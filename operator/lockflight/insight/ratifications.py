@@ -1,28 +1,17 @@
-"""Tells ratifications from approvals. Both are entries in the approvals of a change, and recorded as Approved.
-
-An approval lets an emergency start. A ratification lets nothing start: the change board accepts what was done.
-"""
+"""Who has ratified an emergency, according to the change or to the audit records."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
-from lockflight.api.environment_rules import RATIFICATION
-from lockflight.insight.population import approvals_in_status, approvals_of_start, decider, describe_approval
+from lockflight.insight.population import approvals_of_start, decider, describe_approval
+from lockflight.policy.changes.ratifications import NOT_COUNTED, UsedEmergency, ratifying_roles
+from lockflight.policy.changes.ratifications import RATIFIED as RATIFIED
+from lockflight.policy.changes.ratifications import REFUSED as REFUSED
+from lockflight.policy.changes.ratifications import decision_words as decision_words
 
-RATIFIED: Final = "Ratified"
-REFUSED: Final = "Refused to ratify"
-NOT_COUNTED: Final = "Ratification not counted"
-"""Whoever approved an emergency cannot ratify it."""
-_WORDS: Final = {
-    "Approved": RATIFIED,
-    "Rejected": REFUSED,
-    "Withdrawn": "Ratification withdrawn",
-    "Deferred": "Ratification deferred",
-}
 _CHOICES: Final = {
     AuditAction.APPROVED: "Approved",
     AuditAction.REFUSED: "Rejected",
@@ -31,46 +20,6 @@ _CHOICES: Final = {
 }
 
 _Entry = Mapping[str, Any]
-
-
-@dataclass(frozen=True, slots=True)
-class _Emergency:
-    """An emergency change that was used."""
-
-    counted: Sequence[_Entry]
-    """The approvals that counted for its starts."""
-    first_later: int
-    """Index of the first entry that came after the first start."""
-    roles: frozenset[str]
-    """The roles that ratify it. Empty if they are not known."""
-    generation: int | None
-
-    def word(self, entry: _Entry, index: int, choice: str) -> str:
-        """What a decision is called."""
-        if any(_signature(entry) == _signature(approval) for approval in self.counted):
-            return choice
-        role, is_later = entry.get("role"), index >= self.first_later
-        # The board may ratify while the emergency still waits for its approval, unless it is the one to approve.
-        is_in_advance = (
-            role in self.roles
-            and role not in {approval.get("role") for approval in self.counted}
-            and entry.get("generation") in (None, self.generation)
-        )
-        may_ratify = role in self.roles or not self.roles
-        if not (is_in_advance or (is_later and may_ratify)):
-            return choice
-        has_approved = _persons(entry) & {person for approval in self.counted for person in _persons(approval)}
-        return NOT_COUNTED if has_approved and choice == "Approved" else _WORDS[choice]
-
-
-def _signature(entry: _Entry) -> tuple[object, ...]:
-    return entry.get("by"), entry.get("onBehalfOf"), entry.get("role")
-
-
-def _persons(entry: _Entry) -> set[str]:
-    """A deputy and whom they represent. The connector relays for everybody, so it is not one of them."""
-    names = (None if entry.get("ticket") else entry.get("by"), entry.get("onBehalfOf"))
-    return {decider({"by": name}) for name in names if name}
 
 
 def _standing(decisions: Iterable[tuple[_Entry, str]], word: str) -> tuple[str, ...]:
@@ -86,34 +35,10 @@ def describe_decision(word: str, who: str) -> str:
     return f"Ratification refused by {who}" if word == REFUSED else f"{word} by {who}"
 
 
-# From a change
-
-
-def decision_words(change: ChangeRequest) -> tuple[str, ...]:
-    """What each entry in ``status.approvals`` is called: its choice, or a word for a ratification."""
-    status = change.status
-    if change.spec.type is not ChangeType.EMERGENCY or not status.used_by:
-        return tuple(entry.choice for entry in status.approvals)
-    first_use = min(status.used_by, key=lambda use: use.at)
-    earlier = [*(first_use.approvals or ()), *(seen.index for seen in status.observed if seen.at < first_use.at)]
-    emergency = _Emergency(
-        counted=approvals_in_status(change),
-        first_later=max(earlier, default=-1) + 1,
-        roles=_roles_in_debts(debt.dump() for debt in status.debts),
-        generation=change.metadata.generation,
-    )
-    return tuple(emergency.word(entry.dump(), index, entry.choice) for index, entry in enumerate(status.approvals))
-
-
 def ratifiers(change: ChangeRequest) -> tuple[str, ...]:
     """Who has ratified a change and not withdrawn that, each with their role."""
     entries = (entry.dump() for entry in change.status.approvals)
     return _standing(zip(entries, decision_words(change), strict=True), RATIFIED)
-
-
-def _roles_in_debts(debts: Iterable[_Entry]) -> frozenset[str]:
-    owed = (debt for debt in debts if debt.get("gate") == RATIFICATION)
-    return frozenset(need["role"] for debt in owed for need in debt.get("approvals") or ())
 
 
 # From audit records
@@ -145,7 +70,7 @@ class Ratifications:
     def word(self, change_uid: str, entry: _Entry, index: int, choice: str) -> str:
         """What the entry at ``index`` in the approvals of a change is called."""
         emergency = self._emergencies.get(change_uid)
-        return emergency.word(entry, index, choice) if emergency and choice in _WORDS else choice
+        return emergency.word(entry, index, choice) if emergency and choice in _CHOICES.values() else choice
 
     def word_for(self, spec: AuditRecordSpec) -> str | None:
         """What a record is called if it is about a ratification; otherwise None."""
@@ -160,13 +85,13 @@ class Ratifications:
         decisions = self._decisions.get(change_uid or "", ())
         return _standing(((_entry_of(spec), self.word_for(spec) or "") for spec in decisions), word)
 
-    def _emergency(self, uid: str, starts: Sequence[AuditRecordSpec]) -> _Emergency:
+    def _emergency(self, uid: str, starts: Sequence[AuditRecordSpec]) -> UsedEmergency:
         first = _change_of(starts[0])
         debts = self._ends.get(uid, {}).get("debts") or ()
-        return _Emergency(
+        return UsedEmergency(
             counted=[approval for start in starts for approval in approvals_of_start(start, starts)],
             first_later=len(first.get("approvals") or ()),
-            roles=_roles_in_debts(debts) or frozenset(role for start in starts for role in self._roles_at(start)),
+            roles=ratifying_roles(debts) or frozenset(role for start in starts for role in self._roles_at(start)),
             generation=first.get("generation"),
         )
 

@@ -10,6 +10,7 @@ from lockflight.api.common import ChangeType
 from lockflight.insight.population import (
     RecordedChange,
     RecordedKind,
+    RecordedTiers,
     approvals_of_start,
     count_by_kind,
     decider,
@@ -194,10 +195,7 @@ class _Trail:
             if spec.action in _STARTS:
                 for uid in {spec.subject.uid, str(_change_in(spec).get("uid"))}:
                     self._starts.setdefault(uid, []).append(spec)
-        self._tiers = {
-            _key(spec): (spec.facts.get("spec") or {}).get("tier")
-            for spec in self._all(AuditAction.RULES_CHANGED, "Environment")
-        }
+        self._tiers = RecordedTiers(records)
         self._ends = {spec.subject.uid: spec.facts for spec in self._all(AuditAction.FINISHED, "ChangeRequest")}
 
     def _all(self, action: AuditAction, kind: str) -> list[AuditRecordSpec]:
@@ -206,9 +204,9 @@ class _Trail:
     def _in_period(self, action: AuditAction) -> list[AuditRecordSpec]:
         return [spec for spec in self._by_action.get(action, ()) if self._scope.begin <= spec.instant < self._scope.end]
 
-    def _is_in_tier(self, stack: str, environments: Iterable[object]) -> bool:
+    def _is_in_tier(self, record: AuditRecordSpec, environments: Iterable[object]) -> bool:
         """Whether one of the environments has the tier that was asked for. In doubt, it is listed."""
-        tiers = [self._tiers.get((stack, str(name))) for name in environments] or [None]
+        tiers = [self._tiers.at(record, name) for name in environments] or [None]
         return self._scope.tier is None or any(tier in (None, self._scope.tier) for tier in tiers)
 
     def _environments_of(self, change_uid: str) -> Sequence[str]:
@@ -252,7 +250,7 @@ class _Trail:
         for approvals in self._approvals_of_unused_changes():
             last = approvals[-1]
             earlier = [each for each in rejections.before(last, last.facts) if each.subject.uid != last.subject.uid]
-            if earlier and self._is_in_tier(last.stack, self._environments_of(earlier[-1].subject.uid)):
+            if earlier and self._is_in_tier(last, self._environments_of(earlier[-1].subject.uid)):
                 yield _after_rejection(last, _key(last), None, earlier, tuple(dict.fromkeys(map(_person, approvals))))
 
     def _is_own_ratification(self, rejection: AuditRecordSpec, start: AuditRecordSpec) -> bool:
@@ -273,7 +271,7 @@ class _Trail:
         for spec in self._in_period(AuditAction.OVERRIDDEN):
             facts, freeze = spec.facts, "/".join(_key(spec))
             environment, approvers = facts.get("environment"), self._overridden_by(spec)
-            if self._is_in_tier(spec.stack, [environment]):
+            if self._is_in_tier(spec, [environment]):
                 starts = self._starts.get(spec.key)
                 namespace, _, name = str(starts[0].facts.get("changeName", "") if starts else "").rpartition("/")
                 yield ExceptionEntry(
@@ -304,7 +302,7 @@ class _Trail:
         """Who got rights in an environment for a time."""
         for spec in self._in_period(AuditAction.ACCESS_GRANTED):
             environment, level, who, until = map(spec.facts.get, ("environment", "level", "subjects", "until"))
-            if self._is_in_tier(spec.stack, [environment]):
+            if self._is_in_tier(spec, [environment]):
                 yield ExceptionEntry(
                     spec.instant,
                     (spec.instant, spec.subject.name, environment, level, who, until),
@@ -323,7 +321,7 @@ class _Trail:
         found = {}
         for spec in self._in_period(AuditAction.REVIEWED):
             is_approver = (spec.subject.uid, decider({**spec.facts, "by": spec.by})) in approvers
-            if is_approver and self._is_in_tier(spec.stack, self._environments_of(spec.subject.uid)):
+            if is_approver and self._is_in_tier(spec, self._environments_of(spec.subject.uid)):
                 cells = spec.subject.name, spec.stack, spec.by
                 summary = f"{spec.by} approved and reviewed change {spec.subject.name} in {spec.stack}"
                 found[cells] = ExceptionEntry(spec.instant, cells, summary, change=_key(spec))

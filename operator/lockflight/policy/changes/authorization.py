@@ -1,16 +1,20 @@
 """States once, when all gates are open, what permits a start. Nothing else works that out again."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
+from typing import Any
 
 from lockflight.api import reasons
 from lockflight.api.authorization import Authorization, CountedApproval, PassedFreeze
 from lockflight.api.changerequest import Approval, ChangeRequest
+from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Outcome
 from lockflight.policy.approvals.conditions import condition_of
+from lockflight.policy.approvals.required import same_person
+from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON
 from lockflight.policy.calendar.freezes import freeze_key, freezes_for_target
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.changes.emergency import is_emergency, may_skip_metrics
+from lockflight.policy.changes.emergency import emergency_approvers, is_emergency, may_skip_metrics
 from lockflight.policy.changes.override import (
     active_freezes,
     freeze_exempts,
@@ -20,6 +24,7 @@ from lockflight.policy.changes.override import (
 )
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.verdicts import NamedVerdict
 
 
@@ -112,3 +117,41 @@ def _passed_freezes(s: Snapshot, now: datetime) -> Iterator[PassedFreeze]:
             yield PassedFreeze(freeze=freeze_key(freeze))
         elif (override := freeze_override(s, freeze, now)) and override.granted and override.count:
             yield PassedFreeze(freeze=freeze_key(freeze), overridden_by=override.count.counted)
+
+
+def approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
+    """The approvals that counted when the change was used, or else those that count now."""
+    status = change.status
+    sealed = {*(index for use in status.used_by for index in use.approvals or ()), *(status.counted_approvals or ())}
+    if sealed:
+        return [each.dump() for each in counted_approvals(change, sealed)]
+    uncounted = {each.index for each in status.uncounted_approvals or ()}
+    roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
+    entries = [{**entry.dump(), "index": index} for index, entry in enumerate(status.approvals)]
+    current = {"generation": change.metadata.generation, "planDigest": status.plan_digest, "approvals": entries}
+    standing = [
+        each for each in standing_approvals(current) if each["index"] not in uncounted and each["role"] in roles
+    ]
+    # Where one board approves and ratifies, only the time tells them apart.
+    started_it = emergency_approvers(change) if change.spec.type is ChangeType.EMERGENCY else None
+    if not started_it:
+        return standing
+    return [each for each in standing if same_person(each.get("onBehalfOf") or each["by"]) in started_it]
+
+
+def standing_approvals(change: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    last_decisions = {(decider(entry), str(entry.get("role"))): entry for entry in change.get("approvals") or ()}
+    return [
+        entry
+        for entry in last_decisions.values()
+        if entry.get("decision") == "Approved"
+        and change.get("planDigest") in (None, entry.get("planDigest"))
+        and (change.get("generation") is None or entry.get("generation") in (None, change["generation"]))
+    ]
+
+
+def decider(entry: Mapping[str, Any]) -> str:
+    """The ID of the person whose decision an entry is: as it was recorded, or else by the built-in forms of names."""
+    name, fact = (entry["onBehalfOf"], REPRESENTED_PERSON) if entry.get("onBehalfOf") else (entry.get("by"), PERSON)
+    identity = BUILT_IN.identify(str(name))
+    return str(entry.get(fact) or (identity.id if identity.is_person else name))
