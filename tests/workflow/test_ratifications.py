@@ -10,7 +10,11 @@ from lockflight.insight.documents.change import change_record
 from lockflight.insight.documents.model import Material
 from lockflight.insight.population import people, people_in
 from lockflight.insight.ratifications import Ratifications, decision_words, ratifiers
+from lockflight.policy.changes.story import story_of
 from lockflight.writers import markdown
+from tests.unit.cli.fakes import FakeApi, run
+from tests.workflow.test_notifications import notifier
+from tests.workflow.test_what_people_see import manifests
 from tests.workflow.world import PRODUCTION, FakeWorld
 
 START = ("", "", "")
@@ -84,3 +88,29 @@ async def test_the_change_record_calls_no_ratification_an_approval() -> None:
         ("Approved", "erin"),
         ("Ratified", "bob"),
     ]
+
+
+async def test_news_call_no_ratification_an_approval() -> None:
+    world = await emergency(ERIN, START)
+    post = await notifier(world, news=["Decided"])
+    await world.approve("inc-1", *ALICE)
+    await world.approve("inc-1", "bob", "Rejected", "cab")
+    await post.later(seconds=1)
+    await post.later(minutes=2)
+    sent = b"".join(each.body for _, each in world.notify.posts)
+    assert b"alice ratified inc-1 as cab" in sent
+    assert b"bob refused to ratify inc-1 as cab" in sent
+
+
+async def test_the_minutes_call_no_ratification_an_approval() -> None:
+    world = await emergency(ERIN, START, ALICE)
+    day = f"{world.clock.now():%Y-%m-%d}"
+    minutes = run(FakeApi(*manifests(world)), "cab", "minutes", "--meeting", day).stdout
+    assert re.findall(r"(\w+) by (\w+) \(", minutes) == [("Approved", "erin"), ("Ratified", "alice")]
+
+
+@pytest.mark.parametrize(("role", "title"), [("cab", "Ratification refused by eve"), ("ecab", "Rejected by eve")])
+async def test_only_those_who_ratify_refuse_a_ratification(role: str, title: str) -> None:
+    world = await emergency(ERIN, START, ("eve", "Rejected", role))
+    (concern,) = story_of(world.process.store.get(ChangeRequest, world.stack, "inc-1")).concerns
+    assert concern.title() == title

@@ -10,6 +10,7 @@ from lockflight.api.changerequest import ChangeRequest, RollbackPlan, Strategy
 from lockflight.api.environment_rules import RATIFICATION
 from lockflight.api.history import ChangeHistory, EventType, HistoryEvent
 from lockflight.policy.changes.past import decision_events, in_order
+from lockflight.policy.changes.ratifications import ratifying_roles
 from lockflight.policy.environments.fates import Fate, State
 
 _TITLES: Final = {
@@ -47,8 +48,8 @@ class Concern:
     """Where it happened, and how it stands."""
     is_own: bool
     """Whether it is a decision on this very change."""
-    is_after_start: bool = False
-    """Whether it is a decision on this change that came after it had begun as an emergency."""
+    is_ratification: bool = False
+    """Whether it is a decision of those who ratify this change, after it had begun as an emergency."""
 
     def title(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
         """Such as "Rejected by alice". A rollback has the words of all other pages, and so its time."""
@@ -62,7 +63,7 @@ class Concern:
         title = _TITLES[event.type]
         if event.outcome in _OUTCOMES:
             title += f" {_OUTCOMES[event.outcome]}"
-        elif event.type is EventType.REJECTED and self.is_after_start:
+        elif event.type is EventType.REJECTED and self.is_ratification:
             title = "Ratification refused"
         return f"{title} by {event.by}" if event.by else title
 
@@ -138,9 +139,16 @@ def story_of(change: ChangeRequest, stack: str | None = None) -> Story:
 
 
 def _concern(change: ChangeRequest, event: HistoryEvent, *, is_own: bool) -> Concern:
-    owed_since = min((debt.since for debt in change.status.debts if debt.gate == RATIFICATION), default=None)
-    is_after_start = is_own and owed_since is not None and (event.at is None or event.at >= owed_since)
-    return Concern(event, tuple(_context(change, event, is_own=is_own)), is_own, is_after_start)
+    is_ratification = is_own and _is_ratification(change, event)
+    return Concern(event, tuple(_context(change, event, is_own=is_own)), is_own, is_ratification)
+
+
+def _is_ratification(change: ChangeRequest, decision: HistoryEvent) -> bool:
+    debts = [debt for debt in change.status.debts if debt.gate == RATIFICATION]
+    is_after_start = any(decision.at is None or decision.at >= debt.since for debt in debts)
+    roles = ratifying_roles(debt.dump() for debt in debts)
+    # The rejection of a ticket has no role.
+    return is_after_start and (decision.role is None or decision.role in roles or not roles)
 
 
 def _place(change: ChangeRequest, event: HistoryEvent) -> Iterator[str]:

@@ -6,10 +6,12 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.changes import ratifications
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.terms.verdicts import format_utc
 
@@ -31,12 +33,21 @@ _DECIDED: Final = {
     AuditAction.WITHDRAWN: "withdrew the decision on",
     AuditAction.DEFERRED: "deferred",
 }
+_RATIFIED: Final = {
+    ratifications.RATIFIED: "ratified",
+    ratifications.REFUSED: "refused to ratify",
+    ratifications.WITHDRAWN: "withdrew the ratification of",
+    ratifications.DEFERRED: "deferred the ratification of",
+    ratifications.NOT_COUNTED: "may not ratify",
+}
 _PAGES: Final = {"Promotion": "promotions", "ChangeRequest": "changes", "Environment": "environments"}
 
 
-def news_item(record: AuditRecordSpec, promotion: Promotion | None = None) -> Item | None:
-    """The news that an audit record contains; None if it is not reported. ``promotion`` is the one that it is about."""
-    happened = _describe_record(record, promotion)
+def news_item(
+    record: AuditRecordSpec, promotion: Promotion | None = None, change: ChangeRequest | None = None
+) -> Item | None:
+    """The news that an audit record contains; None if it is not reported. The objects are what it is about."""
+    happened = _describe_record(record, promotion, change)
     if happened is None:
         return None
     news, kind, title, details = happened
@@ -61,7 +72,9 @@ def news_item(record: AuditRecordSpec, promotion: Promotion | None = None) -> It
 _Description = tuple[News, str, str, Iterable[str]]
 
 
-def _describe_record(record: AuditRecordSpec, promotion: Promotion | None) -> _Description | None:
+def _describe_record(
+    record: AuditRecordSpec, promotion: Promotion | None, change: ChangeRequest | None
+) -> _Description | None:
     facts, subject = record.facts, record.subject
     match record.action, subject.kind:
         case AuditAction.FINISHED, "Promotion":
@@ -72,7 +85,7 @@ def _describe_record(record: AuditRecordSpec, promotion: Promotion | None) -> _D
             phase = str(facts["phase"]).lower()
             return News.DECIDED, f"change.{phase}", f"{subject.name} {_has(phase)}: {facts.get('title', '')}", ()
         case action, _ if action in _DECIDED:
-            decision = _DECIDED[record.action]
+            decision = _ratification(record, change) or _DECIDED[record.action]
             role = f" as {facts['role']}" if facts.get("role") else ""
             kind = f"{_TYPES.get(subject.kind, 'rule')}.{record.action.value[0].lower()}{record.action.value[1:]}"
             ticket = facts.get("relayedFrom") or {}
@@ -107,6 +120,14 @@ def _describe_record(record: AuditRecordSpec, promotion: Promotion | None) -> _D
 
 
 _TYPES: Final = {"ChangeRequest": "change", "Promotion": "promotion"}
+
+
+def _ratification(record: AuditRecordSpec, change: ChangeRequest | None) -> str | None:
+    """What somebody did, if their decision is about a ratification."""
+    if change is None or change.metadata.uid != record.subject.uid:
+        return None
+    words = dict(enumerate(ratifications.decision_words(change)))
+    return _RATIFIED.get(words.get(record.facts.get("index", -1), ""))
 
 
 def _promotion(facts: Mapping[str, Any], promotion: Promotion | None) -> _Description | None:

@@ -282,6 +282,8 @@ class Delivery:
             changes = tuple(self.deps.store.list(ChangeRequest, subject.namespace))
             if any(c.metadata.uid == subject.uid and repeats_alert(c, index, changes) for c in changes):
                 return None
+        if subject.kind == "ChangeRequest":
+            return news_item(record, change=self.deps.store.get(ChangeRequest, subject.namespace, subject.name))
         item = news_item(record)
         if item is None or item.news not in (News.DEPLOYED, News.FAILED):
             return item
