@@ -4,7 +4,14 @@ from datetime import UTC, timedelta
 from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.kinds import BY_NAME
+from lockflight.api.release import Release, ReleaseType
+from lockflight.insight.views.pipeline import Pipeline
+from lockflight.insight.views.timeline import progress
+from lockflight.policy.changes.story import story_of
 from lockflight.policy.environments.fates import Fates, State
+from lockflight.web.objects import Objects
 from tests.workflow.test_metrics import EMERGENCIES, WATCH, MeasuredWorld
 from tests.workflow.test_waves import approved, failed_in_us
 from tests.workflow.world import PRODUCTION, FakeWorld
@@ -117,3 +124,41 @@ async def test_the_day_is_named_unless_it_is_today():
     assert replaced.describe(zone, replaced.at + timedelta(days=1)).endswith(f"on Dec {local.day} at {local:%H:%M}")
     assert f"Dec {local.day}, 2026, at" in replaced.describe(zone, replaced.at + timedelta(days=60))
     assert replaced.describe(zone).endswith(f"on {local:%Y-%m-%d} at {local:%H:%M} JST")
+
+
+async def test_a_rollback_stays_one_when_the_promotion_that_it_undid_is_deleted():
+    world = await deployed("1.0.0", "1.1.0")
+    await act(world, "Rollback", "1.0.0", "chg-1.1.0")
+    await world.delete("Promotion", "payments-1.1.0-production")
+    await world.change("again", "payments-1.1.0", "HelmRollback")
+    await world.advance(seconds=10)
+    assert (words(world, "1.0.0"), words(world, "1.1.0")) == ("Runs", "Rolled back by jo at TIME")
+
+    pages, store = Objects(), world.process.store
+    for each in world.cluster.everything():
+        if each.kind != "AuditRecord":
+            pages.put(BY_NAME[each.kind], each.dump())
+    pipeline = Pipeline(pages.stack("payments"), world.clock.now(), UTC)
+    (state,) = progress(pipeline, store.get(Release, "payments", "payments-1.1.0"), ())
+    assert state.text.startswith("Rolled back by jo at ")
+
+    again = store.get(ChangeRequest, "payments", "again")
+    assert [each.title().partition(" on ")[0] for each in story_of(again).concerns] == ["Rolled back by jo"]
+
+
+async def test_a_hotfix_over_a_higher_version_is_no_rollback_when_its_promotion_is_deleted():
+    world = await deployed("1.1.0")
+    store = world.process.store
+    release, environment = (
+        store.get(Release, "payments", "payments-1.1.0"),
+        store.get(Environment, "payments", "production"),
+    )
+    hotfix = release.with_fields(
+        metadata=release.metadata.with_fields(name="fix"),
+        spec=release.spec.with_fields(version="1.0.1", type=ReleaseType.HOTFIX),
+    )
+    (target,) = environment.status.targets
+    later = target.with_fields(release="fix", deployed_at=target.deployed_at + timedelta(hours=1))
+    fixed = environment.with_fields(status=environment.status.with_fields(targets=(later,)))
+    fates = Fates((*world.cluster.everything(), hotfix, fixed))
+    assert fates.of_release("payments", "payments-1.1.0", "production").state is State.REPLACED

@@ -83,11 +83,11 @@ def timeline(pipeline: Pipeline, objects: StackObjects, release: Release, promot
             stages = {stage.environment: stage for stage in path.stages} | stages
     passages, created = passages_of(release), release.metadata.creation_timestamp or pipeline.now
     own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]
-    steps = []
+    fates, steps = pipeline.stack.fates.with_release(release), []
     for environment in environments:
         name = environment.metadata.name
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
-        fate = pipeline.stack.fates.of_release(pipeline.stack.name, release.metadata.name, name)
+        fate = fates.of_release(pipeline.stack.name, release.metadata.name, name)
         if _is_on_the_way(environment) or name in passages or promotion is not None:
             upstream = (passages.get(each) for each in objects.effective_environments[name].promotes_from)
             passed = [each.signed_off_at if each else None for each in upstream]
@@ -107,9 +107,10 @@ def progress(pipeline: Pipeline, release: Release, promotions: Iterable[Promotio
     """How far a release came, for each environment of the stack; None where it has not been."""
     own = [each for each in promotions if each.spec.release_ref.name == release.metadata.name]
     passages, row = passages_of(release), list[Headline | None]()
+    fates = pipeline.stack.fates.with_release(release)
     for name in (environment.metadata.name for environment in pipeline.stack.environments):
         promotion = _latest(each for each in own if each.spec.environment_ref.name == name)
-        fate = pipeline.stack.fates.of_release(pipeline.stack.name, release.metadata.name, name)
+        fate = fates.of_release(pipeline.stack.name, release.metadata.name, name)
         row.append(_state(pipeline, _Stay(name, passages.get(name), promotion, fate)))
     return row
 
@@ -117,7 +118,8 @@ def progress(pipeline: Pipeline, release: Release, promotions: Iterable[Promotio
 def earlier_setbacks(pipeline: Pipeline, release: Release, environment: str) -> list[Fate]:
     """Each time that a release was taken back, except the one that its state there is about."""
     place = pipeline.stack.name, release.metadata.name, environment
-    fate, setbacks = pipeline.stack.fates.of_release(*place), pipeline.stack.fates.setbacks(*place)
+    fates = pipeline.stack.fates.with_release(release)
+    fate, setbacks = fates.of_release(*place), fates.setbacks(*place)
     is_on_its_way = any(
         (each.promotion.spec.release_ref.name, each.environment) == place[1:]
         and each.promotion.spec.action is Action.DEPLOY

@@ -98,7 +98,9 @@ class Past:
         if release is not None and release.hold is not None:
             by = _stamped(release.metadata.last_editor) if release.spec.hold else None
             yield HistoryEvent(type=EventType.HELD, stack=name[0], release=name[1], by=by, comment=release.hold.reason)
-        for environment in dict.fromkeys(each.spec.environment_ref.name for each in promotions):
+        environments = [each.spec.environment_ref.name for each in promotions]
+        environments += (passage.name for passage in (release.status.environments if release else ()))
+        for environment in dict.fromkeys(environments):
             yield from self._rollbacks(name, environment)
 
     def _rollbacks(self, name: ReleaseName, environment: str) -> Iterator[HistoryEvent]:

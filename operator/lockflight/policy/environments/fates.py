@@ -5,17 +5,18 @@ A promotion's phase stays Succeeded whatever happens later. So pages, commands, 
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
 from enum import StrEnum
-from typing import Final
+from typing import Final, Self
 
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
-from lockflight.api.release import Release
+from lockflight.api.release import Passage, Release, ReleaseType
 from lockflight.policy.environments.running import has_left_changes
 from lockflight.policy.environments.targets import PARTLY_REMOVED, promoted_application
 from lockflight.policy.terms.versions import version_order
@@ -150,8 +151,8 @@ def _when(instant: datetime, zone: tzinfo | None, now: datetime | None) -> str:
 class Fates:
     """The fates of all deployments among some objects, which may be of several stacks. Other kinds are ignored.
 
-    Promotions are enough. Releases add the versions, environments what deleted promotions have left, and changes the
-    reasons for rollbacks that had a change of their own.
+    Promotions are enough. Releases add the versions, releases and environments what deleted promotions have left, and
+    changes the reasons for rollbacks that had a change of their own.
     """
 
     def __init__(self, objects: Iterable[object] = ()) -> None:
@@ -179,19 +180,42 @@ class Fates:
         self._automatic = {
             (stack, each.status.watch.rollback) for (stack, _), each in promotions.items() if each.status.watch
         }
-        self._known: dict[tuple[str, str, str], tuple[Fate, ...]] = {}
+        self._orphans = defaultdict[tuple[str, str, str], dict[str, Passage]](dict)
+        for (stack, name), release in self._releases.items():
+            for passage in self._without_promotion(release):
+                self._orphans[stack, passage.name, release.spec.application][name] = passage
+        self._known: dict[tuple[str, str, str], _Known] = {}
+
+    def _without_promotion(self, release: Release) -> list[Passage]:
+        """Where it was replaced, and the promotion that had deployed it was deleted."""
+        replaced = (each for each in release.status.environments if each.replaced_at is not None)
+        return [each for each in replaced if each.promotion_uid not in self._by_uid]
+
+    def with_release(self, release: Release) -> Self:
+        """The same with all that this release knows, if it was given without its passages."""
+        stack, name = release.metadata.namespace, release.metadata.name
+        if not (passages := self._without_promotion(release)):
+            return self
+        fates = copy(self)
+        fates._orphans, fates._known = copy(self._orphans), {}  # noqa: SLF001
+        for passage in passages:
+            target = stack, passage.name, release.spec.application
+            fates._orphans[target] = self._orphans.get(target, {}) | {name: passage}  # noqa: SLF001
+        return fates
+
+    def _of(self, target: tuple[str, str, str]) -> "_Known":
+        if target not in self._known:
+            self._known[target] = _Known(self._replay(*target))
+        return self._known[target]
 
     def of_application(self, stack: str, application: str, environment: str) -> tuple[Fate, ...]:
         """The fate of each deployment of the application to the environment, the earliest first."""
-        target = stack, environment, application
-        if target not in self._known:
-            self._known[target] = self._replay(stack, environment, application)
-        return self._known[target]
+        return self._of((stack, environment, application)).fates
 
     def history(self, stack: str, release: str, environment: str) -> tuple[Fate, ...]:
         """The fate of each deployment of the release to the environment, the earliest first."""
-        fates = self.of_application(stack, self._applications.get((stack, release), ""), environment)
-        return tuple(fate for fate in fates if fate.release == release)
+        known = self._of((stack, environment, self._applications.get((stack, release), "")))
+        return tuple(known.by_release.get(release, ()))
 
     def of_release(self, stack: str, release: str, environment: str) -> Fate | None:
         """How the release stands in the environment now; None if no deployment there is known."""
@@ -234,11 +258,12 @@ class Fates:
 
     def of_promotion(self, promotion: Promotion) -> Fate | None:
         """What became of what a promotion brought; None if it has brought nothing."""
-        return next((fate for fate in self._beside(promotion) if _is_same(fate.promotion, promotion)), None)
+        return self._of(self._target(promotion)).by_promotion.get(promotion.metadata.name)
 
     def undone_by(self, promotion: Promotion) -> tuple[Fate, ...]:
         """What a rollback or a removal has taken back, each release once. The last one ran until then."""
-        undone = (fate for fate in self._beside(promotion) if fate.is_taken_back and _is_same(fate.ended_by, promotion))
+        fates = self._of(self._target(promotion)).fates
+        undone = (fate for fate in fates if fate.is_taken_back and _is_same(fate.ended_by, promotion))
         return tuple({fate.release: fate for fate in undone}.values())
 
     def of_change(self, change: ChangeRequest) -> tuple[Fate, ...]:
@@ -247,10 +272,6 @@ class Fates:
         used = (self._by_uid[uid] for uid in uids if uid in self._by_uid)
         own = (each for each in used if not self._reverts_own_change(each))
         return tuple(filter(None, map(self.of_promotion, sorted(own, key=_order))))
-
-    def _beside(self, promotion: Promotion) -> tuple[Fate, ...]:
-        stack, environment, application = self._target(promotion)
-        return self.of_application(stack, application, environment)
 
     def _target(self, promotion: Promotion) -> tuple[str, str, str]:
         stack = promotion.metadata.namespace
@@ -263,7 +284,7 @@ class Fates:
             self._promotions.get((stack, name, application), []),
             self._environments.get((stack, name)),
         )
-        replay = _Replay(stack, self._releases)
+        replay = _Replay(stack, self._releases, self._orphans.get((stack, name, application), {}))
         for step in sorted((step for each in promotions for step in _steps(each)), key=lambda step: step.order):
             replay.apply(step)
         if environment is not None:
@@ -332,6 +353,17 @@ class Fates:
             return end.promotion.status.execution.failure if end.promotion.status.execution else None
         change = self._own_change(end.promotion)
         return end.promotion.spec.reason or (change.spec.reason if change is not None else None)
+
+
+class _Known:
+    """The fates of one application in one environment, the earliest first, and indexes of them."""
+
+    def __init__(self, fates: tuple[Fate, ...]) -> None:
+        self.fates = fates
+        self.by_promotion = {fate.promotion.metadata.name: fate for fate in fates if fate.promotion is not None}
+        self.by_release = defaultdict[str, list[Fate]](list)
+        for fate in fates:
+            self.by_release[fate.release].append(fate)
 
 
 def _version(release: Release | None, name: str) -> str:
@@ -416,14 +448,19 @@ class _Stay:
 class _Replay:
     """Follows the promotions of one application to one environment, in the order in which they changed it."""
 
-    def __init__(self, stack: str, releases: dict[tuple[str, str], Release]) -> None:
+    def __init__(self, stack: str, releases: dict[tuple[str, str], Release], orphans: dict[str, Passage]) -> None:
+        """``orphans`` are, by release, the passages here whose promotions were deleted."""
         self._stack, self._releases = stack, releases
+        self._orphans = {
+            passage.replaced_at: (_Stay(release, None), passage.deployed_at) for release, passage in orphans.items()
+        }
         self.stays: list[_Stay] = []
         self._by_promotion: dict[str, _Stay] = {}
         self._running: list[tuple[_Stay, str]] = []
 
     def apply(self, step: _Step) -> None:
         promotion, release = step.promotion, step.promotion.spec.release_ref.name
+        self._add_orphan_before(step)
         if promotion.spec.action is Action.REMOVE:
             if step.done_at is not None:
                 self._end(self._in(step.cluster), _Place(State.REMOVED, step.done_at, promotion))
@@ -434,6 +471,21 @@ class _Replay:
             self._arrive(self._stay_of(promotion), step.cluster, step.done_at)
         elif promotion.status.finished_at is not None:
             self._after_failure(step, promotion.status.finished_at)
+
+    def _add_orphan_before(self, step: _Step) -> None:
+        """What ran until this promotion began, if only the passage of its release still says so."""
+        execution = step.promotion.status.execution
+        if execution is None or execution.started_at not in self._orphans:
+            return
+        orphan, deployed_at = self._orphans[execution.started_at]
+        running = self._in(step.cluster)
+        if any(stay.release == orphan.release for stay, _ in running):
+            return
+        if not orphan.places:
+            self.stays.append(orphan)
+        for stay, cluster in running:
+            self._end_by_deleted(stay, cluster, orphan.release, deployed_at)
+        self._arrive(orphan, step.cluster, deployed_at)
 
     def _roll_back(self, step: _Step, end: _Place) -> None:
         """A rollback undoes what runs, and the higher versions that came since the release to which it returns."""
@@ -488,9 +540,7 @@ class _Replay:
             if any(stay.release in _releases_of(each) for each in shown):
                 stay.is_partial |= any(each.state == PARTLY_REMOVED for each in shown)
             elif later := next((each for each in shown if each.deployed_at > since), None):
-                # No deployment leads to a lower version.
-                state = State.ROLLED_BACK if self._is_higher(stay.release, later.release) else State.REPLACED
-                self._end([(stay, cluster)], _Place(state, later.deployed_at, successor=later.release))
+                self._end_by_deleted(stay, cluster, later.release, later.deployed_at)
             elif is_unknown or _is_lost(stay.promotion, environment, cluster):
                 self._end([(stay, cluster)], _Place(State.UNKNOWN, since))
         for target in targets:
@@ -505,6 +555,15 @@ class _Replay:
                     stay = self._new_stay(release, None)
                     stay.is_partial = target.components is not None or target.state == PARTLY_REMOVED
                     self._arrive(stay, cluster, target.deployed_at)
+
+    def _end_by_deleted(self, stay: _Stay, cluster: str, successor: str, at: datetime) -> None:
+        """A deleted promotion brought ``successor``. Only a hotfix can be deployed over a higher version."""
+        release = self._releases.get((self._stack, successor))
+        is_hotfix = release is not None and release.spec.type is ReleaseType.HOTFIX
+        is_new_hotfix = is_hotfix and not any(each.release == successor and each.places for each in self.stays)
+        is_rollback = self._is_higher(stay.release, successor) and not is_new_hotfix
+        state = State.ROLLED_BACK if is_rollback else State.REPLACED
+        self._end([(stay, cluster)], _Place(state, at, successor=successor))
 
     def _in(self, cluster: str) -> list[tuple[_Stay, str]]:
         return [(stay, own) for stay, own in self._running if _overlap(own, cluster)]

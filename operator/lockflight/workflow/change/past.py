@@ -109,10 +109,13 @@ def _later_rollbacks(deps: Deps, release: Release) -> list[Promotion]:
     stack = release.metadata.namespace
     own = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     starts = [each.status.execution.started_at for each in own if each.status.execution]
+    # Its own promotions may have been deleted.
+    starts += (passage.deployed_at for passage in release.status.environments)
     if not starts:
         return []
     rollbacks = deps.store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, release.spec.application)
-    return [each for each in rollbacks if each.status.execution and each.status.execution.started_at >= min(starts)]
+    since = min(starts)
+    return [each for each in rollbacks if each.status.execution and each.status.execution.started_at >= since]
 
 
 def _related_changes(deps: Deps, change: ChangeRequest) -> Iterator[ChangeRequest]:
