@@ -19,6 +19,7 @@ from lockflight.cli.options import environment_option, parse_time, release_argum
 from lockflight.cli.rights import RoleHolders
 from lockflight.cli.stack_objects import calendars_of_production, read_stack, zone_of_calendars
 from lockflight.insight.stack_objects import StackObjects
+from lockflight.insight.views.promotion import describe_wait
 from lockflight.policy.forecast.outlook import Outlook
 from lockflight.policy.forecast.path import GatesAtTime, PathStage, ReleasePath, forecast_path, gates_at_time
 from lockflight.policy.terms.verdicts import NamedVerdict
@@ -169,7 +170,7 @@ def _details(stage: PathStage, role_holders: RoleHolders, zone: ZoneInfo) -> Non
         output.line("not reached: a previous environment is blocked", 2)
         return
     for row in stage.people:
-        output.line(f"waits for {_who(row, role_holders)}: {row.what}", 2)
+        output.line(describe_wait(_who(row, role_holders), row.what), 2)
     for delay in stage.delays:
         output.line(f"{delay.gate} is closed until {output.at(delay.until, zone)}: {delay.message}", 2)
     for note in stage.notes:

@@ -96,6 +96,13 @@ def test_a_freeze_or_a_hold_puts_a_promotion_on_hold(verdicts: dict[str, Verdict
     assert (found.phase, found.reason) == (phase, reason)
 
 
+def test_the_gate_that_lacks_a_change_comes_before_those_that_read_it() -> None:
+    no_change = shut(reasons.NO_MATCHING_CHANGE)
+    found = decide(world(), rows(ChangeWindow=no_change, ChangeControl=no_change, RollbackPlan=no_change), NOW)
+    assert isinstance(found, Wait)
+    assert found.message == "ChangeControl: why (also closed: ChangeWindow, RollbackPlan)"
+
+
 def test_other_closed_gates_are_named() -> None:
     found = decide(world(), rows(Soak=shut(), Evidence=shut(), Hold=shut()), NOW)
     assert isinstance(found, Wait)

@@ -452,9 +452,15 @@ def forecast(promotion: Promotion, zone: tzinfo | None = None) -> Iterator[str]:
     for row in status.waiting_for:
         # The gate that it refers to has a line of its own.
         if _OTHER_GATE not in row.what:
-            yield f"waits for {row.who}: {row.what}"
+            yield describe_wait(row.who, row.what)
     if status.earliest_start:
         yield f"earliest start: {when(status.earliest_start, zone)}"
+
+
+def describe_wait(who: str, what: str) -> str:
+    """One entry of a forecast. A freeze and the clock are no people."""
+    awaited = {"clock": "time to pass", "freeze": "the freeze to end or be lifted"}.get(who, who)
+    return f"waits for {awaited}: {what}"
 
 
 def ahead(promotion: Promotion, release: Release) -> list[str]:

@@ -256,18 +256,13 @@ def _running_stage(
 
 def _people_to_finish(s: Snapshot, status: PromotionStatus) -> str:
     """The roles that still have to sign off or to verify, else the operator."""
-    if status.phase is Phase.AWAITING_SIGN_OFF and status.missing_sign_offs:
-        return ", ".join(need.role for need in status.missing_sign_offs)
-    exit_rules = s.effective.spec.exit if s.effective else None
-    roles = (
-        [need.role for need in (exit_rules.sign_offs if exit_rules else ())]
-        if status.phase is Phase.AWAITING_SIGN_OFF
-        else []
-    )
-    if status.phase is Phase.AWAITING_VERIFICATION:
-        roles = [v.external.role for v in (exit_rules.verification if exit_rules else ()) if v.external is not None]
-    missing = [role for role in roles if f"role {role}" in (status.waits_for or "")]
-    return ", ".join(missing or roles) or "operator"
+    roles: list[str] = []
+    if status.phase is Phase.AWAITING_SIGN_OFF:
+        exit_rules = s.effective.spec.exit if s.effective else None
+        roles = [need.role for need in status.missing_sign_offs or (exit_rules.sign_offs if exit_rules else ())]
+    elif status.phase is Phase.AWAITING_VERIFICATION:
+        roles = [each.role for each in status.verification if each.role and not each.done]
+    return ", ".join(dict.fromkeys(roles)) or "operator"
 
 
 def _promotes(

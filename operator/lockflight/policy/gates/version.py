@@ -32,7 +32,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             return hotfix
         if highest in running:
             return _downgrade(inputs, highest)
-        return _crosses_failure(inputs, highest, is_certain=irreversible[highest])
+        return _crosses_irreversible(inputs, highest, is_certain=irreversible[highest])
     if not running:
         return passed("Lockflight has not deployed this application here yet")
     return _missing_hotfix(inputs) or passed(f"{max(running, key=version_order)} runs here")
@@ -47,10 +47,11 @@ def _downgrade(inputs: GateInput, highest: str) -> Verdict:
     )
 
 
-def _crosses_failure(inputs: GateInput, failed: str, *, is_certain: bool) -> Verdict:
-    """A migration that has failed may have stopped anywhere, so older code must not meet it."""
-    problem = f"version {inputs.release.spec.version} is lower than {failed}, which failed in {inputs.effective.name}"
-    advice = f"deploy a version that is higher than {failed}"
+def _crosses_irreversible(inputs: GateInput, started: str, *, is_certain: bool) -> Verdict:
+    """A migration that has failed, or is under way, may have got anywhere, so older code must not meet it."""
+    version, environment = inputs.release.spec.version, inputs.effective.name
+    problem = f"version {version} is lower than {started}, which was started in {environment}"
+    advice = f"deploy a version that is higher than {started}"
     if is_certain:
         return denied(reasons.DOWNGRADE, f"{problem} and cannot be rolled back (reversible: false): {advice}")
     return waiting(

@@ -132,7 +132,7 @@ def _wait(s: Snapshot, verdicts: Sequence[NamedVerdict], closed: Sequence[NamedV
     times = [v.verdict.retry_at for v in verdicts if v.verdict.retry_at is not None and v.verdict.retry_at > now]
     unjudged = gates_waiting_for_cluster({v.gate: v.verdict.reason for v in closed})
     causes = [v for v in closed if v.gate not in unjudged]
-    main = (on_hold or causes)[0]
+    main = (on_hold or sorted(causes, key=_follows_from_change_control))[0]
     other_gates = ", ".join(v.gate for v in causes if v is not main)
     message = str(main)
     return Wait(
@@ -142,6 +142,10 @@ def _wait(s: Snapshot, verdicts: Sequence[NamedVerdict], closed: Sequence[NamedV
         retry_at=min(times, default=None),
         forecast=promotion_forecast(s, verdicts, now, causes),
     )
+
+
+def _follows_from_change_control(closed: NamedVerdict) -> bool:
+    return closed.verdict.reason == reasons.NO_MATCHING_CHANGE and closed.gate != reasons.CHANGE_CONTROL
 
 
 def sign_offs(promotion: Promotion, effective: EffectiveEnvironment, release: Release, rights: Rights) -> SignOffs:
