@@ -1,5 +1,6 @@
 """Whoever decides on a change learns what happened to its release before, from the change alone."""
 
+from datetime import timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -275,6 +276,17 @@ async def test_the_ticket_gets_a_comment_for_what_happens_later_and_never_anothe
     assert "Put on hold: CVE-1" in report.comment
     assert due(record.with_fields(reported=(report.name,))) == []
     assert due(record.with_fields(reported=tuple(f"history-{n}" for n in range(MAX_REPORTED_HISTORIES)))) == []
+
+
+async def test_the_ticket_is_not_told_again_when_an_event_gets_its_time(fake: FakeWorld) -> None:
+    release = await raised(fake)
+    await fake.approve("first", "alice", comment=comment_with_condition("after the backup", ""))
+    await fake.edit("Release", release, hold={"reason": "CVE-1"})
+    change = await read(fake, "first")
+    held = change.status.history.events[0].with_fields(at=fake.clock.now() + timedelta(hours=1))
+    dated = change.status.with_fields(history=change.status.history.with_fields(events=(held,)))
+    names = {content.history_name(change.with_fields(status=each)) for each in (dated, dated.with_fields(observed=()))}
+    assert len(names) == 1
 
 
 async def test_the_board_reads_sign_offs_the_train_and_a_not_yet() -> None:

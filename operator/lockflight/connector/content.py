@@ -66,7 +66,8 @@ def history_name(change: ChangeRequest) -> str | None:
     """Changes with each new event, except for the rejection that ends the change. None if there is none."""
     concerns = story_of(change).concerns
     events = [each.event for each in concerns if not (each.is_own and each.event.type is EventType.REJECTED)]
-    text = repr([(event.type.value, event.change, event.promotion, event.by, event.comment) for event in events])
+    # Their order changes when an event gets its time.
+    text = repr(sorted(repr((each.type.value, each.change, each.promotion, each.by, each.comment)) for each in events))
     return HISTORY + sha256(text.encode(errors="replace")).hexdigest()[:12] if events else None
 
 
