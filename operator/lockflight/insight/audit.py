@@ -169,6 +169,22 @@ def scope_of(files: Mapping[str, bytes]) -> Mapping[str, Any] | None:
     return scope if isinstance(scope, dict) else None
 
 
+def open_ends(chains: Iterable[Chain], scope: Mapping[str, Any] | None) -> Iterator[str]:
+    """Where the records of a pack do not reach beyond its period, so that no link shows that none is missing there."""
+    if scope is None:
+        return
+    begin, end = str(scope.get("from")), str(scope.get("to"))
+    for chain in chains:
+        if not chain.records:
+            yield f"{chain.stack}: the pack has no records of it"
+            continue
+        first, last = chain.records[0].spec, chain.records[-1].spec
+        if first.sequence > 1 and first.at >= begin:
+            yield f"{chain.stack}: its records begin at {first.at}, so earlier ones of the period may be missing"
+        if last.at < end:
+            yield f"{chain.stack}: its records end at {last.at}, and no later one shows that the period has no more"
+
+
 def chains_of(files: Mapping[str, bytes]) -> tuple[Chain, ...]:
     """The chains that a pack holds. Raises InvalidPack."""
     chains = []

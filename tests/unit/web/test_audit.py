@@ -13,6 +13,8 @@ import pytest
 
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.cli.audit.pack import read
+from lockflight.cli.audit.pack import read as read_pack
+from lockflight.cli.audit.pack import write as write_pack
 from lockflight.insight import audit
 from lockflight.insight.population import recorded_changes
 from lockflight.web.pages import audit as audit_page
@@ -193,6 +195,17 @@ def test_the_pack_of_a_quarter_has_one_link_on_each_side_and_all_records_of_its_
     verified = run(FakeApi(), "audit", "verify-pack", str(pack))
     assert (verified.exit_code, "2026-07-01T00:00:00Z" in verified.stdout) == (0, True)
     assert "--key" not in (pack / "report.md").read_text() + verified.output
+
+
+@pytest.mark.parametrize(("kept", "said"), [(slice(None), ""), (slice(-2), "end at"), (slice(2, None), "begin at")])
+def test_a_pack_says_where_its_records_do_not_reach_beyond_its_period(tmp_path, kept: slice, said: str) -> None:
+    whole, cut = tmp_path / "whole", tmp_path / "cut"
+    assert run(FakeApi(*payments()), "audit", "export", "--quarter", "2026-Q3", "--to", str(whole)).exit_code == 0
+    files = read_pack(whole)
+    records = {chain.stack: chain.records[kept] for chain in audit.chains_of(files) if chain.stack == "payments"}
+    write_pack(cut, audit.pack(records, {}, "", NOW, audit.scope_of(files)))
+    ends = data(run(FakeApi(), "audit", "verify-pack", str(cut), "-o", "json"))["openEnds"]
+    assert [said in text for text in ends] == ([True] if said else [])
 
 
 @pytest.mark.parametrize(

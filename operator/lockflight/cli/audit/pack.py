@@ -257,9 +257,12 @@ def verify_pack(app: App, *, pack: Path, key: Path | None) -> None:
         raise CliError(str(error)) from error
     signed = signed_by(files, key) if key is not None else None
     rows, scope = [_chain_data(chain) for chain in chains], audit.scope_of(files)
+    open_ends = list(audit.open_ends(chains, scope))
     if app.as_data:
         flaws = [{"flaw": f.flaw.value, "where": f.record, "message": f.message} for f in findings]
-        output.show_data(app, {"chains": rows, "signed": signed, "findings": flaws, "scope": scope})
+        output.show_data(
+            app, {"chains": rows, "signed": signed, "findings": flaws, "scope": scope, "openEnds": open_ends}
+        )
     else:
         if scope is not None:
             output.line(f"Changes from {scope.get('from')} to {scope.get('to')}, tier {scope.get('tier') or 'all'}")
@@ -268,6 +271,8 @@ def verify_pack(app: App, *, pack: Path, key: Path | None) -> None:
         )
         for finding in findings:
             output.line(f"{finding.flaw.value}: {finding.record}: {finding.message}")
+        for text in open_ends:
+            output.line(f"Not shown to be complete: {text}")
     if signed is False:
         msg = f"the signature of the pack does not match {key}"
         raise CliError(msg)
