@@ -123,7 +123,8 @@ def _link(visit: Visit, query: trail.Query, *file: str, **changed: str) -> str:
 
 def _command(query: trail.Query) -> str:
     scope = query.scope
-    options = f"--from {query.first_day} --to {query.last_day}" + (f" --tier {scope.tier}" if scope.tier else "")
+    tier = f" --tier {scope.tier}" if scope.tier else ""
+    options = f"--from {query.first_day} --to {query.last_day}{tier}"
     commands = (f"lockflight -n {shlex.quote(stack)} audit population {options}" for stack in scope.stacks)
     return "\n".join(commands) or f"lockflight audit population {options}"
 
