@@ -157,6 +157,7 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
         Index.PROMOTIONS_UNDER: (Promotion, ("chg-1", "chg-2"), lambda p, v: p.status.change == v),
         Index.CHANGES_FOR: (ChangeRequest, ENVIRONMENTS, lambda c, v: v in c.spec.environments),
         Index.CHANGES_OF_RELEASE: (ChangeRequest, VERSIONS, lambda c, v: c.spec.release == v),
+        Index.CHANGES_NAMING: (ChangeRequest, VERSIONS, lambda c, v: c.spec.release == v),
         Index.CHANGES_SCHEDULED: (ChangeRequest, ("",), lambda c, _: c.spec.schedule is not None),
         Index.CHANGES_FOLLOWING: (ChangeRequest, ("patch",), lambda c, _: c.spec.standard_change_ref is not None),
         Index.ACCESS_FOR: (ChangeRequest, ENVIRONMENTS, lambda c, v: c.spec.access and v in c.spec.environments),

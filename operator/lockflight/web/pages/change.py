@@ -82,7 +82,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         ratifies=owes_ratification(change),
         review=await _review_panel(visit, objects, replace(matter, field=REVIEW)) if is_in_review else None,
         setback=SETBACKS.get(actual_outcome(change)),
-        offered=offered_outcomes(change, fates),
+        offered_outcomes=offered_outcomes(change, fates),
         outcomes=OUTCOMES,
         debts=open_debts(change),
         acceptable=list(dict.fromkeys(debt.gate for debt in open_debts(change) if debt.gate in list(Bypass))),
