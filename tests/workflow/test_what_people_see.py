@@ -9,6 +9,7 @@ from lockflight.api.kinds import BY_NAME
 from lockflight.insight.documents.change import change_record
 from lockflight.insight.documents.sources import read_material
 from lockflight.insight.views.calendar import with_setbacks
+from lockflight.insight.views.change import change_diff, facts
 from lockflight.insight.views.pipeline import Pipeline
 from lockflight.policy.calendar.schedule import build_schedule
 from lockflight.policy.environments.fates import Fates
@@ -102,3 +103,10 @@ async def test_commands_calendar_and_change_record_tell_a_rollback():
 
     record = markdown.write(change_record(changes[0], read_material(listed, "payments", ROOT, now, zone)))
     assert words in record.replace("\\", "").partition("Request")[0], "in the summary"
+
+
+async def test_programs_still_read_that_no_evidence_is_required_and_people_do_not():
+    stored = {each.kind: each for each in (await deployed("1.0.0")).cluster.everything()}
+    shown = change_diff(stored["ChangeRequest"], stored["Release"], {}, [stored["Promotion"]])
+    assert list(shown.dump()["release"]["countedEvidence"]) == ["production"]
+    assert "accepted evidence" not in repr(list(facts(shown)))

@@ -11,7 +11,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.history import ChangeHistory
-from lockflight.api.promotion import Outcome, Phase, PlanStatus, Promotion
+from lockflight.api.promotion import GateStatus, Outcome, Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.ratifications import decision_words, describe_decision
 from lockflight.insight.views.drift import drift_in, drift_lines
@@ -74,6 +74,8 @@ class ChangeDiff:
     persons: Persons = BUILT_IN
     measured: tuple[Series, ...] = ()
     """The analyses of the release, in all environments."""
+    needs_no_evidence: frozenset[str] = frozenset()
+    """The environments in ``counted_evidence`` where the gate does not apply."""
 
     def dump(self) -> Mapping[str, object]:
         """The same as data for programs."""
@@ -109,19 +111,21 @@ def change_diff(
                 drift_in(environment, application) if environment else (),
             )
         )
-    evidence = _counted_evidence(release, promotions) if release else {}
+    gates = _evidence_gates(release, promotions) if release else {}
+    evidence = {name: gate.message for name, gate in gates.items()}
+    exempt = frozenset(name for name, gate in gates.items() if gate.outcome is Outcome.NOT_APPLICABLE)
     measured = series_of_release(change.spec.release or "", promotions)
-    return ChangeDiff(change, release, tuple(rows), evidence, persons_of(environments.values()), measured)
+    return ChangeDiff(change, release, tuple(rows), evidence, persons_of(environments.values()), measured, exempt)
 
 
-def _counted_evidence(release: Release, promotions: Sequence[Promotion]) -> Mapping[str, str]:
+def _evidence_gates(release: Release, promotions: Sequence[Promotion]) -> Mapping[str, GateStatus]:
     """What gate Evidence says about the release. Only the operator can decide whose evidence counts."""
     return {
-        promotion.spec.environment_ref.name: gate.message
+        promotion.spec.environment_ref.name: gate
         for promotion in sorted(promotions, key=lambda p: str(p.metadata.creation_timestamp))
         if promotion.spec.release_ref.name == release.metadata.name
         for gate in promotion.status.gates
-        if gate.name == reasons.EVIDENCE and gate.message and gate.outcome is not Outcome.NOT_APPLICABLE
+        if gate.name == reasons.EVIDENCE and gate.message
     }
 
 
@@ -328,10 +332,9 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
     if release.spec.take_over:
         yield Fact("takes over", "objects that already run, where a component is deployed for the first time")
     yield Fact("evidence", ", ".join(evidence) or "none")
-    if change_diff.counted_evidence:
-        yield Fact(
-            "accepted evidence", "; ".join(f"in {name}: {text}" for name, text in change_diff.counted_evidence.items())
-        )
+    counted, exempt = change_diff.counted_evidence, change_diff.needs_no_evidence
+    if accepted := [f"in {name}: {text}" for name, text in counted.items() if name not in exempt]:
+        yield Fact("accepted evidence", "; ".join(accepted))
     yield Fact("passed", ", ".join(p.name for p in release.status.environments if p.signed) or "nothing yet")
     if change_diff.change.status.not_passed:
         yield Fact("not passed", change_diff.change.status.not_passed)
