@@ -11,6 +11,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.history import EventType
 from lockflight.insight.views.headline import Tone, needs
 from lockflight.policy.approvals.failures import describe_replacements
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import roles_asked
 from lockflight.policy.changes.removals import LOSSES, describe_removals
@@ -133,8 +134,7 @@ def history(change: ChangeRequest) -> Story:
 def history_beside_topics(change: ChangeRequest) -> Story:
     """The same without the deferrals that still stand: those are among the topics of the agenda, with their answers."""
     story = story_of(change)
-    latest = {(entry.on_behalf_of or entry.by, entry.role): entry for entry in change.status.approvals}
-    standing = {(*person, entry.comment) for person, entry in latest.items() if entry.choice == "Deferred"}
+    standing = {(each.by, each.entry.role, each.entry.comment) for each in standing_deferrals(change)}
 
     def is_topic(concern: Concern) -> bool:
         event = concern.event

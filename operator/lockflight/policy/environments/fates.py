@@ -194,7 +194,8 @@ class Fates:
     def with_release(self, release: Release) -> Self:
         """The same with all that this release knows, if it was given without its passages."""
         stack, name = release.metadata.namespace, release.metadata.name
-        if not (passages := self._without_promotion(release)):
+        passages = self._without_promotion(release)
+        if not passages or self._releases.get((stack, name)) is release:
             return self
         fates = copy(self)
         fates._orphans, fates._known = copy(self._orphans), {}  # noqa: SLF001
