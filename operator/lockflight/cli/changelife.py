@@ -104,7 +104,8 @@ def review(
     decider = Decider(app)
     matter = decider.read(CHANGE_REQUEST, change, REVIEW)
     change_request = change_of(matter)
-    assessment = decider.check_review(matter, Assessment(ReviewOutcome(outcome), summary, role or "", accepts))
+    assessment = Assessment(ReviewOutcome(outcome), summary, role or "", accepts)
+    assessment = decider.check_review(matter, assessment, is_script=yes)
     drift = decider.drift(change_request) if revert_drift else None
     if revert_drift and drift is None:
         msg = f"change {change} records no drift that is still there: leave out --revert-drift"

@@ -187,14 +187,19 @@ class Decider:
         indexes = [each.index for each in conditions_to_confirm(matter, index=index)]
         return self._role(matter, Vote(APPROVED, confirms=indexes, on_behalf_of=on_behalf_of))
 
-    def check_review(self, matter: Matter, assessment: Assessment) -> Assessment:
-        """The assessment with its role. Raises CliError if it would not count, and InputError."""
+    def check_review(self, matter: Matter, assessment: Assessment, *, is_script: bool = False) -> Assessment:
+        """The assessment with its role. Raises CliError if it would not count, and InputError.
+
+        A script that calls a setback Successful is only warned: the operator closes the change with its true outcome.
+        """
         require_valid(assessment.errors)
         role, change = self.check(matter, Vote(APPROVED, assessment.role)).role, change_of(matter)
         actual = actual_outcome(change)
         if assessment.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:
             msg = f"change {matter.name} cannot be closed as Successful, because {SETBACKS[actual]}"
-            raise CliError(msg, advice=f"give another outcome, such as --outcome {actual}")
+            if not is_script:
+                raise CliError(msg, advice=f"give another outcome, such as --outcome {actual}")
+            self._app.note(f"! {msg}: it is closed as {actual}")
         if assessment.drift is not None:
             drift = self.drift(change)
             if drift is None or drift.digest != assessment.drift:

@@ -26,6 +26,7 @@ from lockflight.policy.approvals.required import (
     editors_of,
     same_person,
 )
+from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.emergency import APPROVER, emergency_approvers, owes_ratification
 from lockflight.policy.changes.lifecycle import (
     DecisionRequest,
@@ -292,7 +293,7 @@ def actual_outcome(change: ChangeRequest) -> ReviewOutcome:
     if not uses or change.spec.unauthorized is not None:
         return ReviewOutcome.SUCCESSFUL
     finished = {use.environment for use in uses if use.finished}
-    return outcome_of_uses(uses, is_complete=finished.issuperset(change.spec.environments))
+    return outcome_of_uses(uses, is_complete=finished.issuperset(with_all_targets(change).spec.environments))
 
 
 def offered_outcomes(change: ChangeRequest, fates: Collection[Fate]) -> list[ReviewOutcome]:
