@@ -71,7 +71,9 @@ async def work(world: FakeWorld, seconds: float = 1) -> None:
         await world.settle()
 
 
-async def type_in(world: FakeWorld, words: list[str], person: str, typed: Mapping[str, str] = TYPED) -> str:
+async def type_in(
+    world: FakeWorld, words: list[str], person: str, typed: Mapping[str, str] = TYPED, *, with_notes: bool = False
+) -> str:
     """Fill in the placeholders of a printed command, run it, and answer its question with yes. Returns its output."""
     assert problem_of(words) is None, f"{' '.join(words)}: {problem_of(words)}"
     filled = [PLACEHOLDER.sub(lambda found: {**TYPED, **typed}[found[0]], word) for word in words]
@@ -81,7 +83,7 @@ async def type_in(world: FakeWorld, words: list[str], person: str, typed: Mappin
     result = await asyncio.to_thread(run, api, *filled[1:], clock=_Clock(api), stdin="y\n", terminal=True)
     assert result.exit_code == 0, f"{' '.join(filled)}: {result.output}"
     assert result.stdout.strip(), f"{' '.join(filled)}: {result.output}"
-    return result.stdout
+    return result.output if with_notes else result.stdout
 
 
 def _objects_named_by(api: _Api, words: list[str]) -> str:

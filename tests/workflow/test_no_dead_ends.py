@@ -7,6 +7,7 @@ from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.operations.errors import ForbiddenError
 from tests.printed import commands_in
 from tests.workflow import terminal
+from tests.workflow import test_bulk as bulk
 from tests.workflow import test_standard as catalog
 from tests.workflow.test_back_out_across_irreversible import failed_migration
 from tests.workflow.test_bulk import put
@@ -22,6 +23,13 @@ async def jo(world, command: str) -> str:
     output = await terminal.type_in(world, ["lockflight", "-n", "payments", *command.split()], "jo")
     await world.settle()
     return output
+
+
+async def warned(world, command: str, person: str = "jo") -> str:
+    """The warnings of a command that succeeds."""
+    output = await terminal.type_in(world, ["lockflight", "-n", "payments", *command.split()], person, with_notes=True)
+    await world.settle()
+    return "\n".join(line for line in output.splitlines() if line.startswith("! "))
 
 
 async def refused(world, command: str) -> str:
@@ -93,10 +101,10 @@ async def test_a_bulk_change_that_the_team_cannot_read_is_used_once(monkeypatch)
     put(world, "ChangeRequest", ROOT, "bulk", spec | {"releases": [{"stack": "payments", "name": NEW}]})
     await world.settle()
     await jo(world, PROMOTE)
-    bulk = world.cluster.raw("ChangeRequest", ROOT, "bulk")
+    change = world.cluster.raw("ChangeRequest", ROOT, "bulk")
     approval = {"role": "cab", "decision": "Approved", "by": "alice", "generation": 1}
-    bulk["status"]["approvals"] = [approval | {"planDigest": bulk["status"]["planDigest"]}]
-    world.cluster.put(bulk)
+    change["status"]["approvals"] = [approval | {"planDigest": change["status"]["planDigest"]}]
+    world.cluster.put(change)
     await world.minutes(1)
     assert await world.running("production") == {"app": "1.1.0"}
     await jo(world, "rollback payments --env production")
@@ -209,24 +217,49 @@ async def test_a_rollback_is_covered_after_the_schedule_of_its_change():
     assert await world.running("production") == {"app": "1.0.0"}
 
 
-async def test_a_standard_change_is_raised_only_within_an_approved_pattern(fake):
+async def test_a_standard_change_beyond_its_pattern_waits_with_a_warning(fake):
     await catalog.stack(fake)
     await fake.release("1.1.0")
     await fake.release("1.0.1", values={"app": {"replicaCount": 7}})
     await fake.settle()
     new = "change new --env production --standard"
-    assert "version 1.0.0 → 1.1.0 (Minor)" in await refused(fake, f"{new} patch --release {NEW}")
-    assert "does not exist" in await refused(fake, f"{new} pacth --release payments-1.0.1")
+    assert "version 1.0.0 → 1.1.0 (Minor)" in await warned(fake, f"{new} patch --release {NEW}")
+    assert "does not exist" in await warned(fake, f"{new} pacth --release {NEW} --name typo")
 
     # Only the operator knows which values change.
     await jo(fake, f"{new} patch --release payments-1.0.1 --name std")
-    assert "values /replicaCount" in await refused(fake, "promote payments-1.0.1 --env production")
+    assert "values /replicaCount" in await warned(fake, "promote payments-1.0.1 --env production")
     await jo(fake, "change edit std --normal --assessment small --security-impact none")
     await fake.approve("std")
-    await jo(fake, "promote payments-1.0.1 --env production")
+    await fake.settle()
     assert await fake.running("production") == {"app": "1.0.1"}
 
-    await fake.release("1.0.2")
+
+async def test_a_pipeline_may_be_faster_than_the_approval_of_its_pattern(fake):
+    await catalog.stack(fake)
+    await fake.release("1.0.1")
     await fake.edit("StandardChange", "patch", title="Edited")
     await fake.settle()
-    assert "standard change patch" in await refused(fake, f"{new} patch --release payments-1.0.2")
+    new = "change new --env production --standard patch --release payments-1.0.1"
+    assert "! nothing starts under this change in production for now" in await warned(fake, new)
+    assert "already exists" in await refused(fake, new)
+    assert "! it will wait under change" in await warned(fake, "promote payments-1.0.1 --env production")
+    await catalog.approve(fake, "alice", "bob")
+    await fake.settle()
+    assert await fake.running("production") == {"app": "1.0.1"}
+
+
+async def test_a_bulk_change_that_went_well_is_reviewed_as_successful(fake):
+    await bulk.day(fake)
+    await bulk.approve(fake, "alice")
+    review = "change review cve --role cab --outcome Successful --summary fine"
+    await terminal.type_in(fake, ["lockflight", "-n", ROOT, *review.split()], "bob")
+    await fake.settle()
+    assert (bulk.whole(fake)["phase"], bulk.whole(fake)["outcome"]) == ("Closed", "Successful")
+
+
+async def test_a_script_may_call_a_setback_successful_but_the_change_is_not_closed_as_that():
+    world = await rolled_back()
+    review = "change review chg-1.1.0 --role cab --outcome Successful --summary fine --yes"
+    assert "it is closed as BackedOut" in await warned(world, review, "bob")
+    assert (await world.status("ChangeRequest", "chg-1.1.0"))["outcome"] == "BackedOut"

@@ -34,7 +34,7 @@ from lockflight.cli.reopen import reopen, schedule_of, schedule_options
 from lockflight.cli.stack_objects import zone_of_stack
 from lockflight.cli.views import read_change_diff, show_change_diff
 from lockflight.operations import changes
-from lockflight.operations.changes import completed, default_name, possible_draft, refuse_misfit, rollback_plan
+from lockflight.operations.changes import check_fit, completed, default_name, possible_draft, rollback_plan
 from lockflight.policy.approvals.required import lacks_submission
 
 
@@ -238,7 +238,7 @@ def create(
         )
     except ValidationError as problem:
         raise click.UsageError(first_problem(problem)) from problem
-    refuse_misfit(app, spec, name)
+    check_fit(app, spec, name)
     created = make(app, ChangeRequest, name, spec.dump(), prefix="chg-")
     output.show_object(app, created, CHANGE_REQUEST.plural, "created")
     if not app.as_data:
@@ -342,8 +342,8 @@ def new(
     if strategy or steps:
         statements["rollbackPlan"] = _plan(drafted, strategy, steps)
     spec = completed(drafted, {**statements, "schedule": schedule})
-    called = name or (default_name(app, release_name, environments[0]) if release_name else None)
-    refuse_misfit(app, spec, called)
+    called = name or (default_name(app, release_name, environments[0], standard) if release_name else None)
+    check_fit(app, spec, called)
     called = make(app, ChangeRequest, called, spec.dump(), prefix="chg-")["metadata"]["name"]
 
     def assessed() -> ChangeRequest | None:

@@ -13,7 +13,7 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command
 from lockflight.cli.objects import create, get, list_all
 from lockflight.cli.options import change_argument, parse_time
-from lockflight.operations.changes import completed, refuse_misfit
+from lockflight.operations.changes import check_fit, completed
 
 _OPEN_FOR: Final = timedelta(days=7)
 """How long a schedule without an end lasts: as long as approvals are valid by default."""
@@ -79,7 +79,7 @@ def reopen(app: App, *, change: str, schedule_start: str | None, schedule_end: s
     spec["externalRefs"] = [*references, {"system": "lockflight", "id": change}]
     names = {each.metadata.name for each in list_all(app, ChangeRequest, app.namespace)}
     name = next(text for number in range(2, len(names) + 3) if (text := f"{change}-{number}") not in names)
-    refuse_misfit(app, completed(spec, {}), name)
+    check_fit(app, completed(spec, {}), name)
     created = create(app, ChangeRequest, name, spec, prefix="chg-")
     output.show_object(app, created, CHANGE_REQUEST.plural, "created")
     if not app.as_data and ended.spec.release:

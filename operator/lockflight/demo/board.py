@@ -132,7 +132,8 @@ def _beyond(s: Steps) -> None:
     s.passed(f"{release}-integration", "Succeeded")
     s.through_uat(release)
     _change(s, "std-2", release, "--standard", "patch-upgrade")
-    s.lockflight("jo", "promote", release, "--env", "production", refused=True)
+    promotion = s.promote(release, "production")
+    s.n.because(s.judged(promotion, "StandardPattern", "PatternExceeded"))
     s.lockflight("jo", "change", "cancel", "std-2", "--reason", "more replicas need a normal change")
 
 

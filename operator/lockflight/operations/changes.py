@@ -10,6 +10,7 @@ from pydantic import ValidationError
 from lockflight.api.changerequest import (
     BEGUN,
     ENDED,
+    Approval,
     ChangePhase,
     ChangeRequest,
     ChangeRequestSpec,
@@ -36,6 +37,7 @@ from lockflight.operations.session import Session
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.automatic import draft_change
 from lockflight.policy.changes.tickets import current_ticket
+from lockflight.policy.promotion.refusals import only_waits
 from lockflight.policy.terms.commands import review_command
 
 REQUESTER: Final = "requester"
@@ -44,25 +46,31 @@ BY_PEOPLE: Final = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 """The strategies that need steps."""
 
 
-def default_name(app: Session, release: str, environment: str) -> str:
+def default_name(app: Session, release: str, environment: str, standard: str | None = None) -> str:
     """``<release>-<environment>``, then ``…-2`` and so on after changes that are spent or have ended.
 
-    The name of a usable change stays, so that repeating the command raises no second one.
+    The name of a usable change stays, so that repeating the command raises no second one. So does that of a change
+    that waits for the pattern ``standard``.
     """
     changes = list_all(app, ChangeRequest, app.namespace)
+    patterns = {each.metadata.name: ref.name for each in changes if (ref := each.spec.standard_change_ref)}
     phases = {existing.metadata.name: existing.status.phase for existing in changes}
     over = {name for name, phase in phases.items() if phase and (phase.ended or phase is ChangePhase.REVIEW)}
     if free_name(release, environment, Action.DEPLOY, over) in phases:
-        over |= Foresight(app, release, environment).prospect().spent.keys()
+        spent = Foresight(app, release, environment).prospect().spent
+        repeated = {name for name, refusal in spent.items() if only_waits(refusal) and patterns.get(name) == standard}
+        over |= spent.keys() - repeated
     return free_name(release, environment, Action.DEPLOY, over)
 
 
-def refuse_misfit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
-    """Raise CliError if nothing could start under a new change, such as a standard one outside of its pattern."""
+def check_fit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
+    """Raise CliError if nothing could ever start under a new change. Warn if it would wait for its pattern."""
     action = Action.REMOVE if spec.removes else Action.DEPLOY
     for environment in spec.environments if spec.release else ():
         misfit = Foresight(app, spec.release, environment, action).misfit(spec, name)
-        if misfit is not None:
+        if misfit is not None and only_waits(misfit):
+            app.note(f"! nothing starts under this change in {environment} for now: {misfit.verdict.message}")
+        elif misfit is not None:
             options = f"--release {spec.release} --env {environment} --assessment RISK --security-impact IMPACT"
             msg = f"the change could not be used in {environment}: {misfit.verdict.message}"
             raise CliError(msg, advice=f"run {app.command(f'change new {options}')}")
@@ -129,15 +137,20 @@ def why_not_editable(change: ChangeRequest) -> str | None:
     return None
 
 
-def voided_by_edit(change: ChangeRequest) -> Iterator[str]:
-    """What no longer counts after an edit, in words."""
+def _standing_approvals(change: ChangeRequest) -> Iterator[Approval]:
     status = change.status
     uncounted = {each.index for each in status.uncounted_approvals or ()}
     latest = {(e.on_behalf_of or e.by, e.role): (index, e) for index, e in enumerate(status.approvals)}
-    for (person, role), (index, entry) in latest.items():
+    for index, entry in latest.values():
         is_current = entry.generation in (None, change.metadata.generation) and index not in uncounted
         if entry.decision == "Approved" and is_current:
-            yield f"the approval of {person} ({role})"
+            yield entry
+
+
+def voided_by_edit(change: ChangeRequest) -> Iterator[str]:
+    """What no longer counts after an edit, in words."""
+    for entry in _standing_approvals(change):
+        yield f"the approval of {entry.on_behalf_of or entry.by} ({entry.role})"
     if (ticket := current_ticket(change)) is not None and ticket.id is not None:
         yield f"whatever was decided in ticket {ticket.number or ticket.id} in {ticket.system}"
 
@@ -229,6 +242,9 @@ def answer_deferrals(app: Session, name: str, text: str) -> tuple[Manifest, bool
     if not text:
         msg = "comment: it must not be empty"
         raise InputError(msg, field="comment")
+    if any(app.api.whoami().user in (entry.by, entry.on_behalf_of) for entry in _standing_approvals(change)):
+        msg = f"you have approved change {name}, and that would no longer count after your answer"
+        raise CliError(msg, advice="ask its author to answer")
     deferrals = standing_deferrals(change)
     if all(any(answer.comment == text for answer in deferral.answers) for deferral in deferrals):
         return manifest, False

@@ -22,7 +22,7 @@ from lockflight.operations.objects import LEASE, list_all
 from lockflight.operations.session import Session
 from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
 from lockflight.policy.promotion.dead_ends import DeadEnd, Way, find_dead_end
-from lockflight.policy.promotion.refusals import change_refusal, release_refusal
+from lockflight.policy.promotion.refusals import change_refusal, only_waits, release_refusal
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.verdicts import NamedVerdict, denied
 
@@ -39,7 +39,7 @@ class Prospect:
     usable: tuple[str, ...] = ()
     """The changes that it would find, and under which it may start."""
     spent: Mapping[str, NamedVerdict] = field(default_factory=dict)
-    """Those under which it never would, and why."""
+    """Those under which it would not, as they and their patterns are now, and why."""
 
     @property
     def change_to_name(self) -> str | None:
@@ -78,10 +78,16 @@ class Foresight:
         """The change that the promotion has to name. Raises CliError if it would never start."""
         prospect = self.prospect(change)
         self.refuse(prospect.refusal)
-        if prospect.spent and not prospect.usable:
+        if prospect.usable or not prospect.spent:
+            return change or prospect.change_to_name
+        waiting = [name for name, refusal in prospect.spent.items() if only_waits(refusal)]
+        if not waiting:
             problem = "; ".join(each.verdict.message for each in prospect.spent.values())
             raise CliError(f"{self._subject}: {problem}", advice=self._how_to_get_a_change(change))
-        return change or prospect.change_to_name
+        for name in waiting:
+            self._app.note(f"! it will wait under change {name}: {prospect.spent[name].verdict.message}")
+        has_spent_others = len(waiting) == 1 and len(prospect.spent) > 1
+        return waiting[0] if has_spent_others else change
 
     def refuse(self, refusal: NamedVerdict | None) -> None:
         """Raise CliError for a refusal."""

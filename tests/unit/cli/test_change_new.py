@@ -63,7 +63,8 @@ def test_a_standard_change_refers_to_its_catalog_entry() -> None:
     control = CONTROL["changeControl"] | {"standard": {"catalog": [{"role": "cab"}]}}
     api = Assessing(release("2.4.1"), environment("production", "Production", "2.4.0", changeControl=control), pattern)
     args = ("--release", "payments-2.4.1", "--env", "production", "--standard", "patch-upgrade")
-    assert (run(api, "change", "new", *args).exit_code, api.writes) == (1, [])
+    early = run(api, "change", "new", *args, "--name", "early")
+    assert (early.exit_code, "needs 1 approval from cab" in early.stderr) == (0, True)
     api.put(pattern | {"status": {"approvals": [approval]}})
     found = data(run(api, "change", "new", *args, "-o", "json"))
     assert (found["spec"]["type"], found["spec"]["standardChangeRef"]) == ("Standard", {"name": "patch-upgrade"})

@@ -173,3 +173,17 @@ def test_a_bulk_change_is_named_with_its_namespace() -> None:
     assert result.exit_code == 0, result.output
     made = api.objects["Promotion", STACK, "payments-2.4.0-production"]
     assert made["spec"]["changeRequestRef"] == {"name": "cve", "namespace": "lockflight-system"}
+
+
+def test_aborting_a_mistyped_promotion_names_the_similar_ones() -> None:
+    result = run(FakeApi(promotion("2.4.0", "uat")), "abort", "payments-2.4-uat")
+    assert (result.exit_code, "payments has payments-2.4.0-uat" in result.stderr) == (3, True)
+
+
+@pytest.mark.parametrize("is_known", [True, False])
+def test_after_a_restore_only_the_operator_knows_whether_a_version_is_lower(*, is_known: bool) -> None:
+    uat = environment("uat", "UAT", "2.5.0")
+    uat["status"]["targets"][0]["revisions"] = [{"helmRelease": "payments-app", "revision": 1}]
+    uat["status"]["unknownTargets"] = [] if is_known else [{"application": "payments"}]
+    result = run(FakeApi(uat, release("2.4.0"), release("2.5.0")), *UAT)
+    assert result.exit_code == (1 if is_known else 0), result.stderr

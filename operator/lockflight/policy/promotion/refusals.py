@@ -59,6 +59,11 @@ def change_refusal(s: Snapshot, now: datetime) -> NamedVerdict | None:
     return NamedVerdict(reasons.STANDARD_PATTERN, misfit) if misfit is not None else None
 
 
+def only_waits(refusal: NamedVerdict) -> bool:
+    """Whether the operator lets the promotion wait, until the pattern is approved or edited, or the change is."""
+    return refusal.gate == reasons.STANDARD_PATTERN
+
+
 def _release_refusals(s: Snapshot, now: datetime) -> Iterator[NamedVerdict]:
     if s.release is None or s.effective is None:
         return
@@ -88,8 +93,8 @@ def _has_succeeded_here(s: Snapshot) -> bool:
 
 
 def _is_target_known(s: Snapshot) -> bool:
-    """Whether the status tells what runs: nothing is being deployed, and nothing was changed by hand."""
-    if s.release is None or s.environment is None:
+    """Whether the status tells what runs: nothing is being deployed, was changed by hand, or lost in a restore."""
+    if s.release is None or s.environment is None or s.environment.is_unknown(s.release.spec.application):
         return False
     started = (p for p in TargetPromotions.of(s.other_promotions).open if p.status.execution is not None)
     drifts = (each for each in s.environment.status.drift if each.application == s.release.spec.application)

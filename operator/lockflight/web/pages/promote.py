@@ -6,7 +6,6 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment
@@ -22,6 +21,7 @@ from lockflight.operations.promotions import ensure_promotion, setbacks
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.lifecycle import missing_statements
+from lockflight.policy.promotion.refusals import only_waits
 from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.web import actions, change_fields, forms
 from lockflight.web.actions import Action
@@ -123,7 +123,7 @@ class _Promoting:
 
     def _nothing_to_send(self, title: str, promotion: str) -> Form:
         for name, refusal in self._prospect.spent.items():
-            if refusal.gate == reasons.STANDARD_PATTERN and not self._prospect.usable:
+            if only_waits(refusal) and not self._prospect.usable:
                 back = Line(f"change {name}", self._link_to(name))
                 problem = f"promotion {promotion} waits under change {name}, which has to be edited"
                 return Form(title=title, back=back, refusal=f"{problem}: {refusal.verdict.message}")
