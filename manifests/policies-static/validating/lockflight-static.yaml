@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:4c82c77ed73775a03a5ea854678a5be6ef4506f4eb55fb5f02983f5afea2a80c '
+      'sha256:2a22aaad11e63baada679732371341bc433eda514af287e189d69411a598aa64 '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

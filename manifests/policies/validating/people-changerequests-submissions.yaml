@@ -282,6 +282,20 @@ spec:
       'you have reached the limit of ' + string(4) + ' entries for this generation'
     message: refused by lockflight-people-changerequests-submissions
     reason: Invalid
+  - expression: |-
+      !variables.judged
+      || (
+        variables.entry.?answers.orValue([]).all(i,
+          i >= 0
+          && i < size(variables.was.?approvals.orValue([]))
+          && variables.was.?approvals.orValue([])[i].?deferred.orValue(false)
+        )
+      )
+    messageExpression: |-
+      'answers can only name deferrals in status.approvals: lockflight -n ' + variables.stack
+      + ' change answer ' + variables.name + ' --comment TEXT'
+    message: refused by lockflight-people-changerequests-submissions
+    reason: Invalid
   - expression: '!variables.judged || variables.entry.?generation.orValue(0) == variables.generation'
     messageExpression: |-
       !has(variables.entry.by) ? variables.unstamped

@@ -140,6 +140,7 @@ _RESULT_NEEDS_REASON = Check(
     "'this was reported as Failed before, and replacing that needs a reason, which approvers will see: add "
     '--comment WHY to lockflight attest, or "comment":"WHY" to the entry\'',
 )
+_APPROVALS = "variables.was.?approvals.orValue([])"
 _SUBMITTERS = "variables.submissions.map(s, s.?by.orValue(''))"
 _AUTHORS = "variables.was.?covers.orValue([]).map(c, c.?authors.orValue([]).map(a, string(a.name)).join('\\n'))"
 """The authors of the releases that a change covers: one text per environment, with one name per line."""
@@ -188,6 +189,11 @@ LISTS = (
         approves="false",
         decision="",
         sample='"comment":"COMMENT"',
+        # Otherwise, a deferral could arrive with its answer already next to it.
+        open=f"variables.entry.?answers.orValue([]).all(i, i >= 0 && i < size({_APPROVALS}) && "
+        f"{_APPROVALS}[i].?deferred.orValue(false))",
+        closed_message="'answers can only name deferrals in status.approvals: lockflight -n ' + variables.stack + "
+        "' change answer ' + variables.name + ' --comment TEXT'",
         command=f"'change submit ' + {_IN_ROLE}",
     ),
     PeopleList(

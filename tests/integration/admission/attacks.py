@@ -191,6 +191,15 @@ def _submit(role: str = "requester") -> Act:
     return lambda world, who: world.append(who, world.planned(), "submissions", {"role": role})
 
 
+def _answer(index: int) -> Act:
+    def act(world: World, who: str) -> None:
+        change = world.planned()
+        world.append_entries("alice", change, entry())
+        world.append(who, change, "submissions", {"role": "requester", "comment": "Done", "answers": [index]})
+
+    return act
+
+
 def _review(phase: str = "Review", **spec: object) -> Act:
     def act(world: World, who: str) -> None:
         change = world.planned(**spec)  # type: ignore[arg-type]
@@ -556,6 +565,10 @@ _SUBMISSIONS: dict[str, _Tries] = {
     "you cannot submit as": (
         ("submitting without the right", "alice", _submit()),
         ("submitting as another role", "jo", _submit("cab")),
+    ),
+    "answers can only name deferrals": (
+        ("answering an approval", "jo", _answer(0)),
+        ("answering a deferral before it is made", "jo", _answer(1)),
     ),
     "service accounts cannot submit": (("a service account submits", "robot", _submit()),),
     "only people can write status.submissions": (("the operator submits", "operator", _submit()),),

@@ -460,3 +460,10 @@ def test_rejections_and_withdrawals_fit_into_a_full_list(world: World) -> None:
     with pytest.raises(RefusedError, match="reserved for rejections and withdrawals"):
         world.append_entries("alice", change, entry())
     world.append_entries("bob", change, entry(decision="Rejected"))
+
+
+def test_an_author_can_submit_a_change_and_answer_its_deferral(world: World) -> None:
+    change = world.planned()
+    world.append("jo", change, "submissions", {"role": "requester"})
+    world.append_entries("alice", change, entry() | {"decision": "Withdrawn", "deferred": True, "comment": "Why?"})
+    world.append("jo", change, "submissions", {"role": "requester", "comment": "Because", "answers": [0]})

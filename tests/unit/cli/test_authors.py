@@ -5,6 +5,7 @@ import pytest
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.views.agenda import to_discuss
 from lockflight.operations.errors import ForbiddenError
+from lockflight.policy.notifications.requests import change_requests
 from tests.unit.cli.fakes import OTHER, STACK, Clock, FakeApi, change, environment, obj, release, run
 
 APPROVED = {"role": "cab", "decision": "Approved", "by": "bob", "generation": 3, "planDigest": OTHER}
@@ -58,6 +59,24 @@ def test_an_answer_stands_next_to_its_deferral_once_and_is_no_edit() -> None:
     assert "deferred by dora: Load test?; answered by alice: Done" in to_discuss(stored(api))
     api.objects["ChangeRequest", STACK, "chg-1042"]["status"]["approvals"].append(DEFERRED | {"comment": "Where?"})
     assert "deferred by dora: Where?" in to_discuss(stored(api))
+
+
+def test_an_answer_asks_the_board_again() -> None:
+    api = FakeApi(change(approvals=[DEFERRED], submissions=[], missingApprovals=[{"role": "cab", "count": 2}]))
+    (before,) = change_requests(stored(api), None)
+    run(api, "change", "answer", "chg-1042", "--comment", "Done")
+    (after,) = change_requests(stored(api), None)
+    assert (after.id != before.id, "dora" in after.not_for) == (True, False)
+    assert "deferred by dora: Load test?; answered by alice: Done" in after.details
+
+    api.objects["ChangeRequest", STACK, "chg-1042"]["status"]["approvals"].append(APPROVED | {"by": "dora"})
+    assert [each.id for each in change_requests(stored(api), None)] == [after.id], "the others are not asked once more"
+
+
+def test_an_answer_does_not_void_the_approval_of_whoever_gives_it() -> None:
+    api = FakeApi(change(approvals=[APPROVED | {"by": "alice"}, DEFERRED], submissions=[]))
+    result = run(api, "change", "answer", "chg-1042", "--comment", "Done")
+    assert ("you have approved change chg-1042" in result.stderr, api.writes) == (True, [])
 
 
 def test_without_a_deferral_there_is_nothing_to_answer() -> None:

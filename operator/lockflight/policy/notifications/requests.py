@@ -20,6 +20,7 @@ from lockflight.policy.approvals.decisions import reviews
 from lockflight.policy.approvals.failures import describe_replacement, describe_replacements, replaced_failures
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.calendar.meetings import Meeting
+from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.emergency import describe_debt, open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import (
@@ -69,7 +70,7 @@ def change_requests(change: ChangeRequest, release: Release | None, meetings: It
         request = replace(asked, by=meeting.at) if meeting else asked
         decision = "ratify" if owes_ratification(change) else "approve"
         yield Item(
-            id=item_id(meta.uid, request.role, status.plan_digest, decision),
+            id=item_id(meta.uid, request.role, status.plan_digest, decision, *_answers(change, request.role)),
             type="change.approvalRequested",
             stack=meta.namespace,
             kind=change.kind,
@@ -91,6 +92,14 @@ def change_requests(change: ChangeRequest, release: Release | None, meetings: It
                 row.stack: _about_change(change, request, meeting, row.stack) for row in change.spec.releases or ()
             },
         )
+
+
+def _answers(change: ChangeRequest, role: str) -> Iterator[str]:
+    """Identifies each answer to a deferral in that role, so that the role is asked again after it."""
+    deferrals = {index for index, entry in enumerate(change.status.approvals) if entry.role == role}
+    for index, submission in enumerate(change.status.submissions):
+        if not deferrals.isdisjoint(submission.answers or ()):
+            yield f"answer/{index}"
 
 
 def _confirmation_requests(change: ChangeRequest, release: Release | None) -> Iterator[Item]:
@@ -154,6 +163,7 @@ def _about_change(
         plain(text),
         _missing(request, "approval") + (f" (CAB meeting {meeting.name})" if meeting else ""),
         *(plain(f"{topic}: {names}", _MAX_LINE) for topic, names in data_losses(change, _MAX_DATA_OBJECTS, stack)),
+        *(plain(str(deferral), _MAX_LINE) for deferral in standing_deferrals(change) if deferral.answers),
         *_history(change, stack),
         *ticket_link(change),
         *_replaced(describe_replacements(change, stack=stack)),

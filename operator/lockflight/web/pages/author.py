@@ -198,7 +198,7 @@ async def _answer_form(visit: Visit, values: Values) -> Form:
 
         write(app, actions.placeholders(fields))
         happens = [
-            Line("The agenda and the change show your answer next to the question."),
+            Line("The approvers are asked again.", detail="They see your answer next to the question."),
             Line("No approval is lost, because the change stays as it is.", detail="You cannot approve it afterward."),
         ]
         if lacks_submission(change):
