@@ -330,7 +330,7 @@ async def test_no_route_takes_a_form_from_another_website(api: KubeApi, opened: 
     browser = await opened("admin")
     assert {method for method, _, _ in PAGES} == {"GET", "POST"}
     for path in (path for method, path, _ in PAGES if method == "POST"):
-        address = BASE + path.format(stack="payments", environment="production", name="payments")
+        address = BASE + path.format(stack="payments", environment="production", name="payments", kind="environments")
         for headers in ({"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "navigate"}, {"Origin": "null"}, {}):
             answer = await browser.post(address, headers=headers)
             assert (answer.status, "Nothing was sent" in await answer.text()) == (403, True), path
@@ -355,3 +355,62 @@ async def test_an_incident_gets_another_change_only_if_the_first_is_over(
     api.get("ChangeRequest", "payments", name)["status"]["phase"] = phase
     assert (await send(browser, await show(browser, EMERGENCY), incident="INC-77")).status == 303
     assert api.get(*promotion)["spec"]["changeRequestRef"] == {"name": name + suffix}
+
+
+async def test_a_freeze_is_declared_again_after_the_first_was_edited(api: KubeApi, opened: Open) -> None:
+    def declared() -> list[dict]:
+        return [each for (kind, stack, _), each in api.objects.items() if (kind, stack) == ("FreezeWindow", "payments")]
+
+    browser = await opened("jo")
+    await send(browser, await show(browser, "/freeze?stack=payments"), reason="Incident")
+    declared()[0]["spec"]["applications"] = ["refunds"]
+    answer = await send(browser, await show(browser, "/freeze?stack=payments"), reason="Incident")
+    assert (answer.status, [bool(each["spec"].get("applications")) for each in declared()]) == (303, [True, False])
+
+
+DECIDED = {"role": "cab", "generation": 2, "planDigest": digest("plans chg")}
+DECISIONS = [
+    DECIDED | {"decision": "Approved", "by": "alice"},
+    DECIDED | {"decision": "Withdrawn", "deferred": True, "by": "bob", "comment": "Load test?"},
+]
+
+
+async def test_the_forms_of_a_bulk_change_name_its_stacks(api: KubeApi, opened: Open) -> None:
+    releases = [{"stack": "payments", "name": "payments-2.5.0"}, {"stack": "ledger", "name": "ledger-1.8.3"}]
+    bulk = change(ROOT, "chg", "", "A library", releases=releases, status={"approvals": deepcopy(DECISIONS)})
+    del bulk["spec"]["releaseRef"]
+    api.put(bulk)
+    waiting = api.get("Promotion", "payments", "payments-2.4.1-production")
+    waiting["spec"]["changeRequestRef"] = {"namespace": ROOT, "name": "chg"}
+    waiting["status"]["change"] = f"{ROOT}/chg"
+    browser, before = await opened("jo"), deepcopy(bulk["spec"])
+    edit, answer, cancel = [await show(browser, f"/{verb}/{ROOT}/chg") for verb in ("edit", "answer", "cancel")]
+    assert "This concerns all its stacks. payments, ledger" in edit.text
+    assert "Saving voids the approval of alice (cab)." in edit.text
+    assert "bob asks: Load test?" in answer.text
+    assert "Nothing more is deployed under this change in payments, ledger." in cancel.text
+    assert "Promotion payments-2.4.1-production ends as Rejected." in cancel.text
+    assert (await send(browser, edit, title="Two libraries")).status == 303
+    assert api.get("ChangeRequest", ROOT, "chg")["spec"] == before | {"title": "Two libraries"}
+
+
+@pytest.mark.parametrize(
+    ("verb", "says"),
+    [
+        ("edit", "and whatever was decided in ticket CHG0031 in itsm."),
+        ("edit", "The edited change needs its own approval in itsm."),
+        ("answer", "Ticket CHG0031 in itsm does not get the answer."),
+        ("cancel", "Ticket CHG0031 in itsm no longer permits anything."),
+    ],
+)
+async def test_the_forms_of_a_change_say_what_becomes_of_its_ticket(
+    api: KubeApi, opened: Open, verb: str, says: str
+) -> None:
+    ticket = {"key": "0" * 32, "system": "itsm", "id": "31", "number": "CHG0031", "generation": 2}
+    status = {
+        "approvals": deepcopy(DECISIONS),
+        "changeSystem": {"name": "itsm"},
+        "tickets": [ticket | {"planDigest": DECIDED["planDigest"]}],
+    }
+    api.put(change("payments", "chg", "payments-2.5.0", "Limits", status=status))
+    assert says in (await show(await opened("jo"), f"/{verb}/payments/chg")).text

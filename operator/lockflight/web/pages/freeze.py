@@ -65,11 +65,13 @@ async def _declare_form(visit: Visit, values: Values) -> Form:
 
     def write(app: PageSession, values: Values) -> str:
         spec = _spec(visit, values, values.get("reason"))
+        # Read first: a twin that is declared after this is either found, or has the same name.
+        taken_names = {each.metadata.name for each in readable_objects(app, FreezeWindow, app.namespace)}
         if freezes.same_freeze(app, spec) is None:
             # The name is the same if the form is sent twice at once, also from two tabs or to two replicas.
             name = forms.fingerprint([values.all(field.name) for field in form.fields])[:10]
             with suppress(AlreadyExistsError):
-                create(app, FreezeWindow, numbered(f"freeze-{name}", _over(app)), spec.dump())
+                create(app, FreezeWindow, numbered(f"freeze-{name}", taken_names), spec.dump())
         return visit.link("calendar", month=spec.start[:7], sent="frozen")
 
     def prepare(app: PageSession) -> Action:
