@@ -40,11 +40,11 @@ from lockflight.cli.options import (
 )
 from lockflight.cli.stack_objects import zone_of_stack
 from lockflight.insight.decisions import Choice, comment_with_condition
+from lockflight.insight.views.rule import changed_settings
 from lockflight.operations.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
 from lockflight.policy.approvals.conditions import list_conditions
-from lockflight.policy.gates.rules import changes_since_approval
 
 F = TypeVar("F", bound=Callable[..., Any])
 Decision = Choice
@@ -354,7 +354,7 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
                 f"{approval.role}: {approval.choice} by {approval.by or '?'}, generation {approval.generation or '?'}",
                 2,
             )
-        changes = changes_since_approval(rule_object)
+        changes = changed_settings(rule_object) if status.approved_spec is not None else []
         if changes:
             output.line("changed since the last approved version:", 2)
             for change in changes:

@@ -94,5 +94,5 @@ def test_of_a_changed_list_only_the_entries_that_differ_are_shown() -> None:
     spec = api.objects["ReleaseCalendar", STACK, "main"]["spec"]
     api.objects["ReleaseCalendar", STACK, "main"]["spec"] = {**spec, "movedTrains": [first, second]}
     text = run(api, "rule", "approve", "lfcal/main", "--role", "cab", "-y").stdout
-    assert '/movedTrains/1 is added: {"name": "b"' in text
-    assert "/movedTrains:" not in text
+    assert "Moved trains: also name: b, " in text
+    assert "name: a" not in text
