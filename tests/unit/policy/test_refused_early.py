@@ -17,6 +17,7 @@ ADD_ON = ClusterScope(
     further_namespaces={"kube-system": FURTHER, "shop": FURTHER},
     owners={"shop": "stack shop"},
     wildcard_roles=frozenset({"Role/a"}),
+    operator="system:serviceaccount:delivery:releases",
 )
 
 
@@ -57,7 +58,10 @@ REFUSED = {
     "belongs to Lockflight, so charts": [thing("ClusterRole", name="lockflight-viewer")],
     "can only bind cluster roles": [binding("ClusterRoleBinding", each) for each in (EVERYBODY, account("default"))],
     "spec.target.clusterResources": [thing("PersistentVolume")],
-    "allows impersonation of a Lockflight user": [impersonating("lockflight:deployer:shop-production")],
+    "allows impersonation of a Lockflight user": [
+        impersonating("lockflight:deployer:shop-production"),
+        impersonating(ADD_ON.operator),
+    ],
     "allows impersonation of the deployers": [
         binding("RoleBinding", account("home"), role="lockflight-stack-shop-impersonate")
     ],

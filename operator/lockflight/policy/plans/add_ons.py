@@ -107,13 +107,14 @@ def never_allowed(resource: str, obj: Manifest) -> str | None:
     return None
 
 
-def rbac_refusal(obj: Manifest, target: str) -> str | None:
+def rbac_refusal(obj: Manifest, target: str, operator: str = "") -> str | None:
     """Why no environment lets a chart for the namespace ``target`` have this role or binding; None if one can."""
     if group_of(obj) != RBAC:
         return None
     title = f"{obj.get('kind')} {qualified_name(obj, target)}"
     if obj.get("kind") not in ("RoleBinding", "ClusterRoleBinding"):
-        users = [name for rule in entries(obj, "rules") for name in _impersonated(rule) if _OWN_USERS.fullmatch(name)]
+        impersonated = (name for rule in entries(obj, "rules") for name in _impersonated(rule) if name)
+        users = [name for name in impersonated if name == operator or _OWN_USERS.fullmatch(name)]
         return f"{title} allows impersonation of {', '.join(users)}, which no chart may" if users else None
     subjects = entries(obj, "subjects")
     if subjects and re.search(IMPERSONATION_ROLES, bound_role(obj).partition("/")[2]):
@@ -145,9 +146,10 @@ def _subject_name(subject: Manifest) -> str:
     return f"{name} of {subject['namespace']}" if subject.get("namespace") else f"{name} without a namespace"
 
 
-def rbac_problem(objects: Sequence[Manifest], target: str, component: str) -> PlanProblem | None:
+def rbac_problem(objects: Sequence[Manifest], target: str, component: str, operator: str = "") -> PlanProblem | None:
     """All roles and bindings that no environment can allow; None if there are none. Tests may never be applied."""
-    causes = [cause for obj in objects if not is_test_hook(obj) and (cause := rbac_refusal(obj, target))]
+    applied = (obj for obj in objects if not is_test_hook(obj))
+    causes = [cause for obj in applied if (cause := rbac_refusal(obj, target, operator))]
     if not causes:
         return None
     message = (

@@ -23,6 +23,8 @@ class ClusterScope:
     """Namespaces that can never be further ones, and to whom they belong, such as ``stack payments``."""
     wildcard_roles: frozenset[str] = frozenset()
     """From ``spec.target.wildcardRoles``."""
+    operator: str = ""
+    """The operator's user name, which no role may impersonate; empty if it is not known."""
 
 
 NAMESPACES: Final = "namespaces"

@@ -56,7 +56,7 @@ def component_plan(
         _not_allowed_in_cluster(objects, name, cluster),
         namespace_problem(objects, namespace, name, cluster),
         wildcard_problem(objects, name, cluster),
-        rbac_problem(objects, namespace, name),
+        rbac_problem(objects, namespace, name, cluster.operator),
         _helm_record_problem(objects, name),
     )
     if problems := [found for found in checks if found is not None]:

@@ -330,7 +330,12 @@ async def _cluster_scope(deps: Deps, environment: Environment, target: str) -> C
             owners[name] = f"stack {namespace.labels[STACK_LABEL]}"
     kinds = await deps.helm.cluster_kinds(target)
     return ClusterScope(
-        frozenset(environment.cluster_resources), kinds, further, owners, frozenset(environment.wildcard_roles)
+        frozenset(environment.cluster_resources),
+        kinds,
+        further,
+        owners,
+        frozenset(environment.wildcard_roles),
+        operator=await deps.admission.account(),
     )
 
 
