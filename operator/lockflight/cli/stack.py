@@ -1,15 +1,20 @@
 """``stack``: generates a new stack, and determines what a chart needs there."""
 
 import subprocess
+from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 import click
 import yaml
 
-from lockflight.api.common import Tier
+from lockflight.api.common import Meta, Tier
+from lockflight.api.environment import Environment, EnvironmentSpec
 from lockflight.assets import asset
 from lockflight.cli import output
-from lockflight.cli.commands import Group
+from lockflight.cli.app import App
+from lockflight.cli.commands import CliError, Group
+from lockflight.cli.objects import list_all
 from lockflight.cli.options import root_option
 from lockflight.cli.stack_deployers import (
     DEPLOYER_TYPES,
@@ -23,6 +28,8 @@ from lockflight.cli.stack_deployers import (
 from lockflight.cli.stack_rights import rights
 from lockflight.cli.stack_values import LabelType, read_stack, starter
 from lockflight.insight.needs.rules import MissingRules, Rule, Want, missing_rules, name_of
+from lockflight.policy.approvals.required import baseline_for_tier
+from lockflight.policy.environments.effective import merge_baseline
 
 __all__ = ["MissingRules", "Rule", "Want", "init", "missing_rules", "name_of", "rights", "stack", "starter"]
 
@@ -106,6 +113,7 @@ stack.add_command(print_tool_objects)
 @click.option(
     "--values", "values_only", is_flag=True, help="Print values for the chart lockflight-stack instead of manifests."
 )
+@click.option("--offline", is_flag=True, help="Do not compare the stack with the baselines in a cluster.")
 @root_option
 @click.option(
     "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
@@ -125,13 +133,14 @@ def init(
     tool_namespace: str | None = None,
     components: tuple[str, ...] = (),
     plain_http: bool = False,
+    offline: bool = False,
 ) -> None:
     """Print a new stack: namespaces, rights and environments, ready for kubectl apply.
 
     People are groups named after the stack (NAME-developers, NAME-cab, …); for anything else start from --values.
     With --deployer argocd or flux, it also prints the tool's objects for each component.
 
-    If the cluster has a release process, copy a team's file instead: this stack may be less strict than its rules.
+    If you can read a cluster, it warns of environments that are less strict than the baselines there allow.
     """
     values = starter(name, applications, tiers, group_prefix=group_prefix)
     chosen = chosen_deployer(DEPLOYER_TYPES[deployer or "helm"], repository, tool_namespace)
@@ -150,3 +159,28 @@ def init(
     if objects and not values_only:
         click.echo("---")
         output.show_documents(objects)
+    if not offline:
+        # The stack is also written without a cluster, or without the right to read it.
+        with suppress(click.ClickException, CliError):
+            _compare_with_cluster(click.get_current_context().ensure_object(App), values, root)
+
+
+def _compare_with_cluster(app: App, values: Mapping[str, Any], root: str) -> None:
+    """Warn of what keeps a new stack from working in the caller's cluster. Raises CliError."""
+    if app.root != root:
+        output.note(f"! the operator runs in {app.root}, not in {root}: add --root-namespace {app.root}")
+    baselines = list_all(app, Environment, app.root)
+    environments = [
+        Environment(
+            metadata=Meta(name=each["name"], namespace=values["stack"]),
+            spec=EnvironmentSpec.model_validate({"tier": each["tier"], **each["spec"]}),
+        )
+        for each in values["environments"]
+    ]
+    for environment in environments:
+        effective = merge_baseline(environment, baseline_for_tier(baselines, environment.spec.tier), environments)
+        if effective.problems and effective.baseline is not None:
+            output.note(
+                f"! environment {effective.name} will not be ready: {'; '.join(effective.problems)}. Start from "
+                f"--values, and leave out what the baseline {app.root}/{effective.baseline.metadata.name} sets"
+            )

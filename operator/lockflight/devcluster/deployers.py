@@ -220,7 +220,7 @@ def ensure_sample_stack(cluster: Cluster, deployer: str, cluster_name: str) -> s
     listing = ("get", "environments.lockflight.dev", "-n", stack, "-o", "jsonpath={.items[*].metadata.name}")
     if cluster.kubectl(*listing):
         return f"Stack {stack} exists, and was left as it is. To deploy another one with {tool.title}, see {page}."
-    command = ["stack", "init", stack, "--group-prefix=", f"--deployer={deployer}", "--plain-http"]
+    command = ["stack", "init", stack, "--group-prefix=", f"--deployer={deployer}", "--plain-http", "--offline"]
     command += [f"--repository=oci://{cluster.registry}/deployments", "--component=web", "--component=worker"]
     program = [sys.executable, "-P", "-m", "lockflight.cli.main"]
     printed = subprocess.run([*program, *command], env=cluster.env, capture_output=True, text=True, check=False)

@@ -1,19 +1,25 @@
 """``lockflight stack init``."""
 
+from pathlib import Path
+
 import pytest
 import yaml
 from click.testing import CliRunner, Result
 
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
+from lockflight.cli.main import cli
 from lockflight.cli.stack import stack
+from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.policy.environments.effective import merge_baseline
+from tests.unit.cli import fakes
+from tests.unit.cli.test_whereabouts import Company
 
 from .helm import HELM
 
 
 def init(*args: str) -> Result:
-    return CliRunner().invoke(stack, ["init", *args, "--helm", str(HELM)])
+    return CliRunner().invoke(stack, ["init", *args, "--offline", "--helm", str(HELM)])
 
 
 def test_a_new_stack_can_be_piped_to_kubectl() -> None:
@@ -95,3 +101,31 @@ def test_the_error_message_of_helm_is_shown() -> None:
     assert result.exit_code == 0
     result = init("payments", "--application", "b" * 40 + "c", "--tiers", "Integration")
     assert result.exit_code == 2
+
+
+@pytest.mark.parametrize(
+    ("count", "options", "warning"),
+    [
+        (2, (), "! environment production will not be ready: "),
+        (2, ("--offline",), ""),
+        (1, (), ""),
+    ],
+)
+def test_a_stack_that_is_less_strict_than_a_baseline_is_written_with_a_warning(
+    count: int, options: tuple[str, ...], warning: str
+) -> None:
+    control = {"normal": {"approvals": [{"role": "cab", "count": count}]}}
+    baseline = fakes.obj("Environment", "all", {"tier": "Production", "changeControl": control}, namespace=DEFAULT_ROOT)
+    result = fakes.run(fakes.FakeApi(baseline), "stack", "init", "shop", "--values", *options)
+    assert (result.exit_code, yaml.safe_load(result.stdout)["stack"]) == (0, "shop")
+    assert result.stderr.startswith(warning) if warning else result.stderr == ""
+
+
+def test_a_stack_for_another_namespace_than_the_operators_is_written_with_a_warning() -> None:
+    result = fakes.run(Company(root="delivery"), "stack", "init", "shop", "--values")
+    assert (result.exit_code, "add --root-namespace delivery" in result.stderr) == (0, True)
+
+
+def test_a_stack_is_written_without_a_cluster(tmp_path: Path) -> None:
+    result = CliRunner().invoke(cli, ["--kubeconfig", str(tmp_path / "none"), "stack", "init", "shop", "--values"])
+    assert (result.exit_code, result.stderr) == (0, "")

@@ -19,7 +19,8 @@ RBAC = "rbac.authorization.k8s.io"
 
 
 def run(*args: str) -> Result:
-    return CliRunner().invoke(stack, [*args, "--helm", str(HELM)])
+    offline = ["--offline"] if args[0] == "init" else []
+    return CliRunner().invoke(stack, [*args, *offline, "--helm", str(HELM)])
 
 
 @cache
