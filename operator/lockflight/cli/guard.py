@@ -121,7 +121,8 @@ def suggestions(refused: Iterable[Refusal]) -> list[str]:
 
 def _resource(object_ref: Mapping[str, Any]) -> str:
     group, subresource = object_ref.get("apiGroup", ""), object_ref.get("subresource", "")
-    return f"{object_ref.get('resource', '')}{'.' * bool(group)}{group}{'/' * bool(subresource)}{subresource}"
+    dot, slash = "." if group else "", "/" if subresource else ""
+    return f"{object_ref.get('resource', '')}{dot}{group}{slash}{subresource}"
 
 
 def _guard_message(event: Mapping[str, Any]) -> tuple[str, bool] | None:

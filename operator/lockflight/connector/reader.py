@@ -44,7 +44,7 @@ class Polled:
 
 
 class Reader:
-    """What it remembers only saves requests."""
+    """Reads tickets. Its caches only save requests, and can be lost at any time."""
 
     def __init__(self, cluster: Cluster, clock: Clock) -> None:
         self._cluster = cluster

@@ -50,6 +50,14 @@ class Pace:
     requests_per_minute: int = 20
 
 
+@dataclass(frozen=True, slots=True)
+class _Failure:
+    """How often a task has failed in a row, and when it may be tried again."""
+
+    count: int
+    retry_at: datetime
+
+
 class Worker:
     """``step`` does what is due. Steps never overlap, so one worker writes the records of a change system."""
 
@@ -68,7 +76,7 @@ class Worker:
         """The earliest times for the next of each."""
         self._is_suspect = True
         """Nothing is written until a read has succeeded."""
-        self._failures: dict[_TaskId, tuple[int, datetime]] = {}
+        self._failures: dict[_TaskId, _Failure] = {}
         self._answered: datetime | None = None
         self._warning: ConnectorProblem | None = None
         self.problem: ConnectorProblem | None = None
@@ -165,17 +173,23 @@ class Worker:
         self._failures = {each: failure for each, failure in self._failures.items() if each in pending}
 
         def urgency(task_id: _TaskId) -> tuple[int, bool]:
-            return self._failures.get(task_id, (0,))[0], pending[task_id][0].spec.type is not ChangeType.EMERGENCY
+            """Tasks that have failed less often go first, and among those the emergencies."""
+            change, _ = pending[task_id]
+            return self._failure_count(task_id), change.spec.type is not ChangeType.EMERGENCY
 
         attempts = 0
         for task_id in sorted(pending, key=urgency):
             now, failure = self._clock.now(), self._failures.get(task_id)
             if self._is_suspect or attempts >= _MAX_TASKS_IN_A_ROW or now - started > _WRITING_FOR:
                 break
-            if failure is None or now >= max(failure[1], self._retry_at):
+            if failure is None or now >= max(failure.retry_at, self._retry_at):
                 attempts += 1
                 await self._attempt(writer, *pending[task_id])
         return attempts > 0
+
+    def _failure_count(self, task_id: _TaskId) -> int:
+        failure = self._failures.get(task_id)
+        return failure.count if failure is not None else 0
 
     async def _attempt(self, writer: Writer, change: ChangeRequest, task: Task) -> None:
         meta, before = change.metadata, self.requests
@@ -193,8 +207,10 @@ class Worker:
             if task == Open():
                 # It may have got as far as a record.
                 task = next((t for t in tasks(change, self._name, {}) if isinstance(t, Open)), task)
-            now, count = self._clock.now(), self._failures.get(_task_id(change, task), (0,))[0]
-            self._failures[_task_id(change, task)] = count + 1, now + min(FIRST_RETRY * 2 ** min(count, 10), MAX_RETRY)
+            now, task_id = self._clock.now(), _task_id(change, task)
+            count = self._failure_count(task_id)
+            delay = min(FIRST_RETRY * 2 ** min(count, 10), MAX_RETRY)
+            self._failures[task_id] = _Failure(count + 1, now + delay)
             if count:
                 self._retry_at = now + self._per_request * _RETRY_COST * (self.requests - before)
             self._is_suspect = concerns_all(error) and self.requests > before

@@ -395,7 +395,8 @@ class ServiceNow:
             total = answer.headers.get("X-Total-Count", "")
             if total.isdecimal():
                 totals.add(int(total))
-            if offset >= int(total) if total.isdecimal() else not page:
+            is_last_page = offset >= int(total) if total.isdecimal() else not page
+            if is_last_page:
                 return _Records(list(records.values()), complete=totals <= {len(records)})
         msg = f"{self._http.host} returns more than {MAX_PAGES} pages of {table}: let the account read that table"
         raise UnreachableError(msg)

@@ -58,7 +58,8 @@ def _plan_lines(change: ChangeRequest, plan: ChangePlan, covers: Coverage | None
     lines = [f"Removes {change.spec.release}"] if change.spec.removes else list(_versions(covers))
     lines += (f"{topic.capitalize()}: {names}" for topic, names in describe_removals(plan.removals, LOSSES, _MAX_NAMES))
     if plan.immutable:
-        lines.append(f"Immutable fields change in {len(plan.immutable)} object{'s' * (len(plan.immutable) > 1)}")
+        noun = "objects" if len(plan.immutable) > 1 else "object"
+        lines.append(f"Immutable fields change in {len(plan.immutable)} {noun}")
     if plan.more_changes is None:
         return [*lines, "The objects could not be compared"]
     for how, verb in (("Removed", "Removes"), ("Added", "Adds")):
@@ -80,7 +81,8 @@ def _versions(covers: Coverage | None) -> Iterator[str]:
     if covers is None or not covers.versions:
         return
     between = len(covers.versions) + covers.more_versions - 1
-    skipped = f", with {between} release{'s' * (between > 1)} in between" if between else ""
+    noun = "releases" if between > 1 else "release"
+    skipped = f", with {between} {noun} in between" if between else ""
     yield (
         f"Version {', '.join(covers.since)} → {covers.versions[0]}{skipped}"
         if covers.since

@@ -384,7 +384,8 @@ def gate_headline(gate: GateStatus, now: datetime, zone: tzinfo, change: ChangeR
         elif gate.roles and len(gate.roles) == 1:
             text = f"Needs {role_name(gate.roles[0])} approval"
     elif gate.evidence:
-        signed, more = "signed " * (gate.reason == reasons.EVIDENCE_UNSIGNED), len(gate.evidence) - 1
+        signed = "signed " if gate.reason == reasons.EVIDENCE_UNSIGNED else ""
+        more = len(gate.evidence) - 1
         text = f"Needs {signed}{gate.evidence[0]}" + (f" and {more} more" if more else "")
     return Headline(text, Tone.BAD if gate.outcome is Outcome.DENIED else known.tone)
 

@@ -247,8 +247,8 @@ def _first_covered(period: Span, freezes: Sequence[FreezeWindow]) -> tuple[str, 
         target = Target(environment, Tier.PRODUCTION, application)
         covering = covering_freezes(period, [freeze for freeze in freezes if freeze_selects(freeze, target)])
         if covering:
-            parts = [f"environment {environment}" * bool(environment), f"application {application}" * bool(application)]
-            return ", ".join(filter(None, parts)), covering
+            scope = {"environment": environment, "application": application}
+            return ", ".join(f"{kind} {name}" for kind, name in scope.items() if name), covering
     return "", ()
 
 

@@ -157,7 +157,8 @@ def _place(change: ChangeRequest, event: HistoryEvent) -> Iterator[str]:
     if event.environment:
         yield f"in {event.environment}"
     if event.clusters:
-        yield f"cluster{'s' * (len(event.clusters) > 1)} {' and '.join(event.clusters)}"
+        noun = "clusters" if len(event.clusters) > 1 else "cluster"
+        yield f"{noun} {' and '.join(event.clusters)}"
 
 
 def _context(change: ChangeRequest, event: HistoryEvent, *, is_own: bool) -> Iterator[str]:

@@ -165,7 +165,11 @@ def _with_progress(promotion: Promotion, status: PromotionStatus, now: datetime)
 
 def _report_outage(deps: Deps, before: Promotion, after: Promotion) -> None:
     old, new = (find(each.status.conditions, reasons.SUCCEEDED) for each in (before, after))
-    if old is not None and new is not None and new.reason == reasons.METRICS_UNAVAILABLE != old.reason:
+    if old is None or new is None:
+        return
+    was_outage = old.reason == reasons.METRICS_UNAVAILABLE
+    is_outage = new.reason == reasons.METRICS_UNAVAILABLE
+    if is_outage and not was_outage:
         deps.events.emit(after, Severity.WARNING, new.reason, new.message)
 
 

@@ -103,7 +103,8 @@ class ToolAction:
 class Deps:
     """Everything that a reconcile function may use.
 
-    The fields after ``options`` are state of this process. All of it can be lost: a new process starts without it.
+    Apart from the ports, ``store``, ``options``, and ``free_worker``, the fields are state of this process. All of it
+    can be lost: a new process starts without it. The order of the fields is released, so newer ports come last.
     """
 
     clock: Clock
@@ -140,20 +141,19 @@ class Deps:
     large_work: LargeWork = field(default_factory=LargeWork)
     process_key: bytes = field(default_factory=partial(token_bytes, 32), repr=False)
     tokens: Tokens = field(default_factory=NoTokens)
-    """A port like ``clusters``."""
+    """A port."""
     tools: Tools = field(default_factory=NoTools)
-    """A port like ``helm``."""
+    """A port."""
     tool_actions: dict[tuple[str, str], ToolAction] = field(default_factory=dict)
     """By target namespace and Helm release."""
+    metrics_servers: MetricsServers = field(default_factory=NoMetricsServers)
+    """A port."""
 
     def cancel_action(self, namespace: str, helm_release: str) -> None:
         """Cancel the running action of any deployer; no effect if there is none."""
         self.helm.cancel(namespace, helm_release)
         if action := self.tool_actions.get((namespace, helm_release)):
             action.canceled.set()
-
-    metrics_servers: MetricsServers = field(default_factory=NoMetricsServers)
-    """A port, too."""
 
     async def patiently(self, action: Awaitable[T]) -> T:
         """Wait for an external system. If that takes long, the work queue processes other objects meanwhile."""
