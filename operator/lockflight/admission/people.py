@@ -526,16 +526,20 @@ def _deputy(row: PeopleList) -> Iterator[Check]:
 
 
 def _person(row: PeopleList) -> Iterator[Check]:
-    limit = (
-        f"(variables.robot ? {MAX_ENTRIES_PER_RELAY} : {MAX_ENTRIES_PER_PERSON})"
-        if row.deputies or row.service_accounts
-        else str(MAX_ENTRIES_PER_PERSON)
-    )
-    # One account reports results for many types of evidence.
-    limit = str(MAX_ENTRIES_PER_RELAY) if row.waiver else limit
-    action_text = "' + variables.verb + '" if row.waiver else row.action_text
-    object_text = " it" if row.waiver else ""
-    resource = "' + variables.resource + '" if row.waiver else row.resource
+    """The checks of whoever adds an entry. The API server reports the first one that fails."""
+    yield from _is_a_person(row)
+    yield from _has_permission(row)
+    yield from _author_is_known(row)
+    yield from _is_independent(row)
+    yield from _has_room(row)
+
+
+def _action_text(row: PeopleList) -> str:
+    """For the middle of a string in CEL."""
+    return "' + variables.verb + '" if row.waiver else row.action_text
+
+
+def _is_a_person(row: PeopleList) -> Iterator[Check]:
     if not row.service_accounts:
         yield Check(
             "!variables.judged || !variables.serviceAccount"
@@ -550,12 +554,21 @@ def _person(row: PeopleList) -> Iterator[Check]:
             "Forbidden",
         )
     if row.waiver or not row.service_accounts:
-        exempt = " || !variables.waives" if row.waiver else " || variables.verb == 'relay'" if row.deputies else ""
+        exempt = ""
+        if row.waiver:
+            exempt = " || !variables.waives"
+        elif row.deputies:
+            exempt = " || variables.verb == 'relay'"
         yield Check(
             f"!variables.judged{exempt} || variables.serviceAccount || {persons.USER_REFUSAL} == ''",
-            f"'only a person can {action_text}, and ' + {persons.USER_REFUSAL}",
+            f"'only a person can {_action_text(row)}, and ' + {persons.USER_REFUSAL}",
             "Forbidden",
         )
+
+
+def _has_permission(row: PeopleList) -> Iterator[Check]:
+    action_text = _action_text(row)
+    resource = "' + variables.resource + '" if row.waiver else row.resource
     yield Check(
         f"!variables.judged || {_check_permission(_resource(row), 'variables.verb')}",
         f"'you cannot {action_text} as \\'' + variables.role + '\\'' + (variables.principal == '' ? '' : ' for ' + "
@@ -569,6 +582,9 @@ def _person(row: PeopleList) -> Iterator[Check]:
     )
     yield Check(f"!variables.judged || !{_check_permission(_resource(row), literal(CANARY))}", wildcard, "Forbidden")
     yield Check(f"!variables.judged || !{_check_permission(literal(CANARY), 'variables.verb')}", wildcard, "Forbidden")
+
+
+def _author_is_known(row: PeopleList) -> Iterator[Check]:
     if row.creator_known:
         yield Check(
             "!variables.approves || variables.creator != ''",
@@ -590,7 +606,11 @@ def _person(row: PeopleList) -> Iterator[Check]:
             "'the creator ' + variables.creator + ' is not known to be one person, so a person must submit this change "
             "first: lockflight -n ' + variables.stack + ' change submit ' + variables.name",
         )
+
+
+def _is_independent(row: PeopleList) -> Iterator[Check]:
     if row.approves != "false":
+        action_text, object_text = _action_text(row), " it" if row.waiver else ""
         excluded = f" && !({row.excluded})" if row.excluded else ""
         excluded_people = ", ".join(filter(None, ("created", "requested", row.excluded_text)))
         yield Check(
@@ -618,6 +638,19 @@ def _person(row: PeopleList) -> Iterator[Check]:
             f"(namespace label {INDEPENDENCE_LABEL}=Function): ask somebody else'",
             "Forbidden",
         )
+
+
+def _entries_per_author(row: PeopleList) -> str:
+    if row.waiver:
+        # One account reports results for many types of evidence.
+        return str(MAX_ENTRIES_PER_RELAY)
+    if row.deputies or row.service_accounts:
+        return f"(variables.robot ? {MAX_ENTRIES_PER_RELAY} : {MAX_ENTRIES_PER_PERSON})"
+    return str(MAX_ENTRIES_PER_PERSON)
+
+
+def _has_room(row: PeopleList) -> Iterator[Check]:
+    limit = _entries_per_author(row)
     if row.decision:
         yield Check(
             f"!variables.judged || variables.heard || size(variables.new) + {row.reserved} <= {row.max_entries}",

@@ -247,38 +247,57 @@ def recoveries(
     For one that backed out, that is its start.
     """
     started = _started(promotions, environments)
-    taken_back, broken = _rolled_back_later(started, changes), dict[tuple[str, str], datetime]()
-    resolved, verified_but_bad = set[tuple[str, str, str]](), set[tuple[str, str]]()
-    found = []
+    taken_back, outages = _rolled_back_later(started, changes), _Outages()
     for began, promotion in started:
-        status, environment = promotion.status, promotion.spec.environment_ref.name
-        target, deploys = _target(promotion), promotion.spec.action is Action.DEPLOY
+        deploys = promotion.spec.action is Action.DEPLOY
         if deploys and _remediation(promotion) == "None":
             # It failed before it had changed anything.
             continue
         if deploys and _was_backed_out(promotion):
-            # It returns to the last verified release, which only helps if that one is good.
-            if target not in verified_but_bad and status.finished_at is not None:
-                last_start = max([began, *(wave.started_at for wave in status.waves if wave.started_at)])
-                since = broken.pop(target, last_start)
-                found.append(Recovery(environment, status.finished_at, max(status.finished_at - since, timedelta())))
+            outages.note_back_out(promotion, began)
         elif deploys and (has_failed(promotion) or promotion.metadata.uid in taken_back):
-            watch = failed_watch(promotion)
-            broken.setdefault(target, (watch.finished_at if watch else None) or status.finished_at or began)
-            if status.verified_at is not None or watch is not None:
-                verified_but_bad.add(target)
-        elif status.phase is Phase.SUCCEEDED and promotion.spec.action is not Action.REMOVE:
-            verified_but_bad.discard(target)
-            broken_since, change = broken.pop(target, None), changes.get(status.change or "")
-            source = status.authorization or (change.spec if change else None)
-            incident = source.incident if source else None
-            if incident is not None and (*target, incident.id) not in resolved:
-                resolved.add((*target, incident.id))
-                broken_since = incident.opened_at
-            if broken_since is not None:
-                ended = status.verified_at or status.finished_at or began
-                found.append(Recovery(environment, ended, max(ended - broken_since, timedelta())))
-    return found
+            outages.note_failure(promotion, began)
+        elif promotion.status.phase is Phase.SUCCEEDED and promotion.spec.action is not Action.REMOVE:
+            outages.note_success(promotion, began, changes.get(promotion.status.change or ""))
+    return outages.recoveries
+
+
+class _Outages:
+    """Follows promotions in the order of their starts, and knows since when each target is broken."""
+
+    def __init__(self) -> None:
+        self.recoveries: list[Recovery] = []
+        self._broken_since: dict[tuple[str, str], datetime] = {}
+        self._verified_but_bad: set[tuple[str, str]] = set()
+        self._resolved_incidents: set[tuple[str, str, str]] = set()
+
+    def note_back_out(self, promotion: Promotion, began: datetime) -> None:
+        """It returns to the last verified release, which only helps if that one is good."""
+        status, target = promotion.status, _target(promotion)
+        if target not in self._verified_but_bad and status.finished_at is not None:
+            last_start = max([began, *(wave.started_at for wave in status.waves if wave.started_at)])
+            self._recover(promotion, self._broken_since.pop(target, last_start), status.finished_at)
+
+    def note_failure(self, promotion: Promotion, began: datetime) -> None:
+        status, target, watch = promotion.status, _target(promotion), failed_watch(promotion)
+        self._broken_since.setdefault(target, (watch.finished_at if watch else None) or status.finished_at or began)
+        if status.verified_at is not None or watch is not None:
+            self._verified_but_bad.add(target)
+
+    def note_success(self, promotion: Promotion, began: datetime, change: ChangeRequest | None) -> None:
+        status, target = promotion.status, _target(promotion)
+        self._verified_but_bad.discard(target)
+        since = self._broken_since.pop(target, None)
+        source = status.authorization or (change.spec if change else None)
+        incident = source.incident if source else None
+        if incident is not None and (*target, incident.id) not in self._resolved_incidents:
+            self._resolved_incidents.add((*target, incident.id))
+            since = incident.opened_at
+        if since is not None:
+            self._recover(promotion, since, status.verified_at or status.finished_at or began)
+
+    def _recover(self, promotion: Promotion, since: datetime, ended: datetime) -> None:
+        self.recoveries.append(Recovery(promotion.spec.environment_ref.name, ended, max(ended - since, timedelta())))
 
 
 @dataclass(frozen=True, slots=True)

@@ -122,33 +122,41 @@ def _recorded_state(records: Iterable[AuditRecord]) -> _RecordedState:
         spec = record.spec
         recorded.sealed[identity(spec.subject.uid, spec.action, spec.key)] = record
         if spec.action is AuditAction.DRIFT_CORRECTED:
-            for row in spec.facts.get("components") or ():
-                recorded.account((_namespace(spec), str(row.get("helmRelease"))), row)
-            if "components" not in spec.facts:
-                recorded.corrections.update(
-                    (namespace, name)
-                    for namespace, name in recorded.accounted
-                    if namespace == _namespace(spec) and name.startswith(f"{spec.facts.get('application')}-")
-                )
+            _note_correction(recorded, spec)
         if spec.action is AuditAction.RESTORED:
-            for row in spec.facts.get("lost") or ():
-                recorded.last.pop((str(row.get("namespace")), str(row.get("helmRelease"))), None)
-        if spec.subject.kind != "Promotion":
-            continue
-        if spec.action is AuditAction.APPLIED:
-            recorded.applied[spec.subject.uid] = record
-            # In an environment with several clusters, it can go on after it was verified in one of them.
-            recorded.ended.discard(spec.subject.uid)
-            for name in spec.facts.get("removes") or ():
-                recorded.last.pop((_namespace(spec), name), None)
-        if spec.action in _ENDED:
-            recorded.ended.add(spec.subject.uid)
-            for row in spec.facts.get("components") or ():
-                helm_release = (_namespace(spec), str(row.get("helmRelease")))
-                recorded.account(helm_release, row)
-                if spec.action is AuditAction.FINISHED:
-                    recorded.last[helm_release] = (record, row)
+            for lost in spec.facts.get("lost") or ():
+                recorded.last.pop((str(lost.get("namespace")), str(lost.get("helmRelease"))), None)
+        if spec.subject.kind == "Promotion":
+            _note_promotion(recorded, record)
     return recorded
+
+
+def _note_correction(recorded: _RecordedState, spec: AuditRecordSpec) -> None:
+    for component in spec.facts.get("components") or ():
+        recorded.account((_namespace(spec), str(component.get("helmRelease"))), component)
+    if "components" not in spec.facts:
+        recorded.corrections.update(
+            (namespace, name)
+            for namespace, name in recorded.accounted
+            if namespace == _namespace(spec) and name.startswith(f"{spec.facts.get('application')}-")
+        )
+
+
+def _note_promotion(recorded: _RecordedState, record: AuditRecord) -> None:
+    spec = record.spec
+    if spec.action is AuditAction.APPLIED:
+        recorded.applied[spec.subject.uid] = record
+        # In an environment with several clusters, it can go on after it was verified in one of them.
+        recorded.ended.discard(spec.subject.uid)
+        for name in spec.facts.get("removes") or ():
+            recorded.last.pop((_namespace(spec), name), None)
+    if spec.action in _ENDED:
+        recorded.ended.add(spec.subject.uid)
+        for component in spec.facts.get("components") or ():
+            helm_release = (_namespace(spec), str(component.get("helmRelease")))
+            recorded.account(helm_release, component)
+            if spec.action is AuditAction.FINISHED:
+                recorded.last[helm_release] = (record, component)
 
 
 def _namespace(spec: AuditRecordSpec) -> str:

@@ -57,12 +57,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
     status, stack = promotion.status, promotion.metadata.namespace
     facts = _promotion_facts(promotion) | {
         "tier": snapshot.environment.spec.tier.value if snapshot.environment else None,
-        "application": release.spec.application if release else None,
-        "version": release.spec.version if release else None,
-        "evidence": _dumped(release.spec.evidence or ()) if release else None,
-        "attested": _dumped(release.status.evidence) if release else None,
-        "replacedFailures": _dumped(replaced_failures(release, snapshot.upstream_promotions)) if release else None,
-        "authors": list(release.spec.source.authors) if release and release.spec.source else None,
+        **(_release_facts(release, snapshot) if release else {}),
         "covers": status.covers.dump() if status.covers else None,
         "plan": status.plan.dump() if status.plan else None,
         "components": _dumped(status.components),
@@ -81,6 +76,17 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
     others = clusters_with_release(status.waves)
     key = f"clusters/{cluster_of(status.plan.namespace)}" if others and status.plan else ""
     return AuditEntry(AuditAction.APPLIED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
+
+
+def _release_facts(release: Release, snapshot: Snapshot) -> dict[str, Any]:
+    return {
+        "application": release.spec.application,
+        "version": release.spec.version,
+        "evidence": _dumped(release.spec.evidence or ()),
+        "attested": _dumped(release.status.evidence),
+        "replacedFailures": _dumped(replaced_failures(release, snapshot.upstream_promotions)),
+        "authors": list(release.spec.source.authors) if release.spec.source else None,
+    }
 
 
 def rollback_entry(promotion: Promotion, remediation: str, reason: str) -> AuditEntry:
@@ -118,23 +124,28 @@ def promotion_entries(promotion: Promotion) -> Iterator[AuditEntry]:
     for index, entry in enumerate(status.sign_offs):
         yield _decision(subject, "signOffs", index, entry)
     if status.phase is not None and status.phase.final:
-        succeeded = find(status.conditions, SUCCEEDED)
-        facts = _promotion_facts(promotion) | {
-            "phase": status.phase.value,
-            "reason": succeeded.reason if succeeded else None,
-            "message": succeeded.message if succeeded else None,
-            "components": _dumped(status.components),
-            "clusters": {wave.cluster: wave.state for wave in status.waves},
-            "steps": _dumped(status.steps),
-            "canaries": _dumped(status.canaries or ()),
-            "attestations": _dumped(status.attestations),
-            "history": _dumped(status.history),
-            # Otherwise, they are in the Verified record.
-            "analyses": None if status.verified_at else _dumped(v.analysis for v in status.verification if v.analysis),
-            # With an Applied record, the verdicts stand there.
-            "verdicts": None if status.execution else _verdicts(promotion),
-        }
-        yield AuditEntry(AuditAction.FINISHED, subject, facts=_without_empty_values(facts))
+        yield _finished_entry(promotion, status.phase)
+
+
+def _finished_entry(promotion: Promotion, phase: Phase) -> AuditEntry:
+    status = promotion.status
+    succeeded = find(status.conditions, SUCCEEDED)
+    facts = _promotion_facts(promotion) | {
+        "phase": phase.value,
+        "reason": succeeded.reason if succeeded else None,
+        "message": succeeded.message if succeeded else None,
+        "components": _dumped(status.components),
+        "clusters": {wave.cluster: wave.state for wave in status.waves},
+        "steps": _dumped(status.steps),
+        "canaries": _dumped(status.canaries or ()),
+        "attestations": _dumped(status.attestations),
+        "history": _dumped(status.history),
+        # Otherwise, they are in the Verified record.
+        "analyses": None if status.verified_at else _dumped(v.analysis for v in status.verification if v.analysis),
+        # With an Applied record, the verdicts stand there.
+        "verdicts": None if status.execution else _verdicts(promotion),
+    }
+    return AuditEntry(AuditAction.FINISHED, audit_subject(promotion), facts=_without_empty_values(facts))
 
 
 def watch_entry(promotion: Promotion, watch: WatchStatus) -> AuditEntry:

@@ -19,7 +19,7 @@ Where it is not certain whether two names belong to one person, the answer that 
 The lists themselves, and what each binds its entries to, are in ``decisions``.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import combinations
@@ -241,22 +241,19 @@ class Ballot(Generic[E]):
     def _tally(self, entries: Sequence[E], objections: Mapping[int, Objection], persons: Persons) -> Count:
         approvals = _standing_approvals(entries, objections, persons)
         objections = {**objections, **_counted_before(entries, [i for i in approvals if i not in objections], persons)}
-        counted = [entries[index] for index in approvals if index not in objections]
+        valid = [index for index in approvals if index not in objections]
+        counted = [entries[index] for index in valid]
         by_role: dict[str, list[str]] = {}
         for entry in counted:
             by_role.setdefault(entry.role, []).append(_decider(entry))
         voter = _voters(counted, persons)
         distinct = {role: [voter[name] for name in sorted(people)] for role, people in by_role.items()}
         rejected = next((_author(e) for e in entries if _rejects(e) and self._bound(e)), self.rejected_elsewhere)
-        ignored = {
-            index: f"{_author(entries[index])} ({entries[index].role}) {objections[index]}"
-            for index in approvals
-            if index in objections
-        }
+        ignored = _describe_ignored(entries, approvals, objections)
         filled, required = assign_roles(distinct, self.needs), {need.role for need in self.needs}
         # Whoever approves beyond the required number counts, too.
         index_of_voter: dict[str, int] = {}
-        for index in (index for index in approvals if index not in objections):
+        for index in valid:
             person, role = voter[_decider(entries[index])], entries[index].role
             if role in required and filled.get(person, role) == role:
                 index_of_voter.setdefault(person, index)
@@ -431,6 +428,17 @@ def _standing_approvals(entries: Sequence[Entry], objections: Collection[int], p
         if _approves(entry)
         and not any(entries[n].role == entry.role and replaces(n, index) for n in range(index + 1, len(entries)))
     ]
+
+
+def _describe_ignored(
+    entries: Sequence[E], approvals: Iterable[int], objections: Mapping[int, Objection]
+) -> dict[int, str]:
+    """By index: whose approval does not count, and why."""
+    return {
+        index: f"{_author(entries[index])} ({entries[index].role}) {objections[index]}"
+        for index in approvals
+        if index in objections
+    }
 
 
 def _counted_before(entries: Sequence[Entry], valid: Sequence[int], persons: Persons) -> dict[int, Objection]:

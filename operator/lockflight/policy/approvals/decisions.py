@@ -70,32 +70,10 @@ def change_approvals(
     ``stack`` limits a bulk change to one of its stacks. An approval no longer counts if ``risk`` (the current level) is
     higher than when it was given and the running release (``base``) has changed since.
     """
-    controls, schedule, observations = (
-        [e.spec.change_control for e in effective_environments],
-        change.spec.schedule,
-        change.status.observed,
-    )
-    valid_for = [c.normal.valid_for or DEFAULT_VALID_FOR for c in controls if c and c.normal] or [DEFAULT_VALID_FOR]
-    stacks = (stack,) if stack else tuple(row.stack for row in change.spec.releases or ())
-    relays = [frozenset(control.relays if control else ()) for control in controls]
-    created = change.metadata.creation_timestamp
-    void = {
-        o.index: Objection(UncountedReason.RISK_ROSE, _RISK_UNKNOWN if o.base == _NO_PLANS else RISK_ROSE)
-        for o in observations
-        if _risk_rose_since(o, risk, base)
-    }
-    # A backup restores the status with the object, but the old approvals were for the deleted object.
-    restored = {
-        o.index: Objection(
-            UncountedReason.RESTORED, "approved before this object was restored from a backup: approve again"
-        )
-        for o in observations
-        if created is not None and o.at < created - _CLOCK_SKEW
-    }
+    namespace, schedule = change.metadata.namespace, change.spec.schedule
+    controls = [each.spec.change_control for each in effective_environments]
+    stacks = (stack,) if stack else tuple(each.stack for each in change.spec.releases or ())
     ticket = _ticket_for(change, effective_environments, plan_digest)
-    is_rejected = (
-        ticket is not None and ticket.reading is not None and ticket.reading.approval is TicketApproval.REJECTED
-    )
     return Ballot(
         entries=change.status.approvals,
         needs=needs,
@@ -103,23 +81,57 @@ def change_approvals(
         plan_digest=plan_digest,
         barred=barred_from_approving(change, release),
         authority=Authority(
-            namespace=change.metadata.namespace,
-            not_releasing_in=(stacks or (change.metadata.namespace,))
-            if separates_functions(effective_environments)
-            else (),
+            namespace=namespace,
+            not_releasing_in=(stacks or (namespace,)) if separates_functions(effective_environments) else (),
             delegations=delegations,
-            relays=(frozenset.intersection(*relays) if relays else frozenset()) | _connectors(change),
+            relays=_common_relays(controls) | _connectors(change),
         ),
-        void={**void, **restored, **_without_ticket(change, ticket, controls)},
-        rejected_elsewhere=f"ticket {ticket.number or ticket.id}"
-        if ticket is not None and is_rejected
-        else _rejected_before_edit(change),
-        first_seen={o.index: o.at for o in observations},
-        valid_for=min(map(parse_duration, valid_for)),
+        void={
+            **_given_for_lower_risk(change, risk, base),
+            **_given_before_restore(change),
+            **_without_ticket(change, ticket, controls),
+        },
+        rejected_elsewhere=_rejecting_ticket(ticket) or _rejected_before_edit(change),
+        first_seen={seen.index: seen.at for seen in change.status.observed},
+        valid_for=_shortest_validity(controls),
         closes=schedule.end if schedule else None,
         plan_before_upgrade=digest_before_upgrade(change.status.plans),
         conditions=enforced_conditions(change),
     )
+
+
+def _common_relays(controls: Sequence[ChangeControl | None]) -> frozenset[str]:
+    relays = [frozenset(control.relays if control else ()) for control in controls]
+    return frozenset.intersection(*relays) if relays else frozenset()
+
+
+def _shortest_validity(controls: Sequence[ChangeControl | None]) -> timedelta:
+    periods = [control.normal.valid_for or DEFAULT_VALID_FOR for control in controls if control and control.normal]
+    return min(map(parse_duration, periods or [DEFAULT_VALID_FOR]))
+
+
+def _given_for_lower_risk(change: ChangeRequest, risk: RiskLevel, base: str | None) -> dict[int, Objection]:
+    return {
+        seen.index: Objection(UncountedReason.RISK_ROSE, _RISK_UNKNOWN if seen.base == _NO_PLANS else RISK_ROSE)
+        for seen in change.status.observed
+        if _risk_rose_since(seen, risk, base)
+    }
+
+
+def _given_before_restore(change: ChangeRequest) -> dict[int, Objection]:
+    """A backup restores the status with the object, but the old approvals were for the deleted object."""
+    created = change.metadata.creation_timestamp
+    if created is None:
+        return {}
+    message = "approved before this object was restored from a backup: approve again"
+    earlier = (seen for seen in change.status.observed if seen.at < created - _CLOCK_SKEW)
+    return {seen.index: Objection(UncountedReason.RESTORED, message) for seen in earlier}
+
+
+def _rejecting_ticket(ticket: TicketRecord | None) -> str | None:
+    if ticket is None or ticket.reading is None or ticket.reading.approval is not TicketApproval.REJECTED:
+        return None
+    return f"ticket {ticket.number or ticket.id}"
 
 
 def _rejected_before_edit(change: ChangeRequest) -> str:

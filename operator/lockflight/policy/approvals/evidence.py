@@ -75,6 +75,11 @@ def signature_objection(signature: Signature | None, release: Release, kind: str
         statement = _parse_statement(signature.payload)
     except ValueError as problem:
         return f"signed something other than a test result: {problem}"
+    return _statement_objection(statement, release, kind) or _signer_objection(signature, kind, now)
+
+
+def _statement_objection(statement: _Statement, release: Release, kind: str) -> str | None:
+    """None if it says that a test of this type has passed for every chart of the release."""
     if not any(row.name == kind for row in statement.predicate.configuration):
         return f"signed another type of result: predicate.configuration does not name {kind}"
     if statement.predicate.result != "PASSED":
@@ -85,6 +90,11 @@ def signature_objection(signature: Signature | None, release: Release, kind: str
     ]
     if other or not release.status.components:
         return f"signed different content: no subject matches the chart of {', '.join(other) or 'any component'}"
+    return None
+
+
+def _signer_objection(signature: TrustedSignature, kind: str, now: datetime) -> str | None:
+    """None if one of the signers may sign this type of evidence now."""
     allowed = [row for row in signature.signers if row.types is None or kind in row.types]
     if not allowed:
         return f"is signed by {', '.join(row.name for row in signature.signers)}, who may not sign {kind}"

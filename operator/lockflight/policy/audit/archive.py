@@ -250,25 +250,9 @@ def archived_entry(
     ValueError if an earlier link is invalid.
     """
     link, last_leaving, remaining = latest_link(records), leaves[-1], records[len(leaves) :]
-    first_kept_at = remaining[0].spec.instant
-    remaining_uids = {record.spec.subject.uid for record in remaining}
     rules = _rules(link, leaves)
-
-    def stays(uid: str) -> bool:
-        ended = living.get(uid)
-        return uid in remaining_uids or (uid in living and (ended is None or ended >= first_kept_at))
-
-    kept_identities: dict[str, set[bytes]] = {
-        uid: set(identities) for uid, identities in (link.kept if link else {}).items() if stays(uid)
-    }
-    for record in leaves:
-        spec = record.spec
-        # A version of a rule that another one followed does not come again.
-        if stays(spec.subject.uid) and not (
-            spec.action is AuditAction.RULES_CHANGED and spec.sequence not in {rule.sequence for rule in rules}
-        ):
-            kept_identities.setdefault(spec.subject.uid, set()).add(identity(spec.subject.uid, spec.action, spec.key))
-    count = sum(map(len, kept_identities.values()))
+    kept = _identities_to_keep(link, leaves, remaining, living, rules)
+    count = sum(map(len, kept.values()))
     if count > MOST_KEPT:
         msg = f"{count} entries about open objects would have to be kept, but at most {MOST_KEPT} are possible"
         raise TooMuchKeptError(msg)
@@ -279,16 +263,44 @@ def archived_entry(
         "began": f"{began:%Y-%m-%dT%H:%M:%SZ}",
         "kept": {
             uid: [base64.b64encode(kept_identity).decode() for kept_identity in sorted(identities)]
-            for uid, identities in sorted(kept_identities.items())
+            for uid, identities in sorted(kept.items())
             if identities
         },
         "rules": [{name: getattr(rule, name) for name in SealedRule.__slots__} for rule in rules],
     }
-    legal_holds = [legal_hold for record in leaves if (legal_hold := legal_hold_of(record.spec)) is not None]
-    hold = legal_holds[-1] if legal_holds else link.hold if link else LegalHold()
+    hold = link.hold if link else LegalHold()
+    for record in leaves:
+        if (later_hold := legal_hold_of(record.spec)) is not None:
+            hold = later_hold
     if hold.sequence:
         facts["hold"] = {"sequence": hold.sequence, "text": hold.text}
     return _about(AuditAction.ARCHIVED, last_leaving, facts)
+
+
+def _identities_to_keep(
+    link: ArchiveLink | None,
+    leaves: Sequence[AuditRecord],
+    remaining: Sequence[AuditRecord],
+    living: Mapping[str, datetime | None],
+    rules: Sequence[SealedRule],
+) -> dict[str, set[bytes]]:
+    """By UID of the objects that stay: their archived entries, which must not be sealed again."""
+    first_kept_at = remaining[0].spec.instant
+    remaining_uids = {record.spec.subject.uid for record in remaining}
+    current_rules = {rule.sequence for rule in rules}
+
+    def stays(uid: str) -> bool:
+        ended = living.get(uid)
+        return uid in remaining_uids or (uid in living and (ended is None or ended >= first_kept_at))
+
+    kept = {uid: set(identities) for uid, identities in (link.kept if link else {}).items() if stays(uid)}
+    for record in leaves:
+        spec = record.spec
+        # A version of a rule that another one followed does not come again.
+        is_outdated_rule = spec.action is AuditAction.RULES_CHANGED and spec.sequence not in current_rules
+        if stays(spec.subject.uid) and not is_outdated_rule:
+            kept.setdefault(spec.subject.uid, set()).add(identity(spec.subject.uid, spec.action, spec.key))
+    return kept
 
 
 def imported_entry(last: AuditRecord, began: datetime, user: str) -> AuditEntry:

@@ -31,8 +31,7 @@ from lockflight.policy.terms.verdicts import NamedVerdict
 def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Authorization:
     """Return what permits the promotion to start, given that all ``verdicts`` are open."""
     control = s.effective.spec.change_control if s.effective else None
-    freezes_apply = any(each.gate == reasons.FREEZE and each.verdict.outcome is Outcome.PASSED for each in verdicts)
-    freezes = tuple(_passed_freezes(s, now))[:64] if freezes_apply else ()
+    freezes = tuple(_passed_freezes(s, now))[:64] if _freezes_apply(verdicts) else ()
     if control is None or s.change is None:
         return Authorization(approvals=(), freezes=freezes)
     is_back_out = any(each.verdict.reason == reasons.BACK_OUT for each in verdicts)
@@ -48,9 +47,17 @@ def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) 
         approvals=None if indexes is None else counted_approvals(s.change, (*indexes, *overriding)),
         conditions=tuple(condition for each in verdicts for condition in each.verdict.conditions) or None,
         freezes=freezes,
-        skipped=tuple(dict.fromkeys(skipped.gate for each in verdicts for skipped in each.verdict.skipped_gates)),
+        skipped=_skipped_gates(verdicts),
         may_skip_metrics=True if terms is not None and may_skip_metrics(terms) else None,
     )
+
+
+def _freezes_apply(verdicts: Sequence[NamedVerdict]) -> bool:
+    return any(each.gate == reasons.FREEZE and each.verdict.outcome is Outcome.PASSED for each in verdicts)
+
+
+def _skipped_gates(verdicts: Sequence[NamedVerdict]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(skipped.gate for each in verdicts for skipped in each.verdict.skipped_gates))
 
 
 def approvals_of_change(verdicts: Iterable[NamedVerdict]) -> tuple[int, ...]:

@@ -186,12 +186,7 @@ def environments_to_draft_for(
         if control is None or not control.draft or effective.problems or environment in requested:
             continue
         into_environment = [p for p in promotions if p.spec.environment_ref.name == environment]
-        has_open_promotion = any(
-            p.spec.release_ref.name == name
-            and p.spec.action is Action.DEPLOY
-            and (p.status.phase is None or not p.status.phase.final)
-            for p in into_environment
-        )
+        has_open_promotion = any(_is_open_deployment_of(name, promotion) for promotion in into_environment)
         may_enter_next = (
             bool(effective.promotes_from)
             and upstream_passed(release, effective, environments, uids)
@@ -200,6 +195,11 @@ def environments_to_draft_for(
         )
         if has_open_promotion or may_enter_next:
             yield environment
+
+
+def _is_open_deployment_of(release: str, promotion: Promotion) -> bool:
+    spec, phase = promotion.spec, promotion.status.phase
+    return spec.release_ref.name == release and spec.action is Action.DEPLOY and (phase is None or not phase.final)
 
 
 def draft_change(

@@ -80,25 +80,22 @@ def first_rollback(
 
 def back_out(s: Snapshot, now: datetime) -> BackOut | None:
     """Return whether its change covers the rollback; None if it is no rollback, or the change was not used here."""
-    change, environment = s.change, s.effective.name if s.effective else ""
-    controlled = s.effective is not None and s.effective.spec.change_control is not None
-    if s.promotion.spec.action is not Action.ROLLBACK or change is None or not controlled:
+    change, effective = s.change, s.effective
+    if s.promotion.spec.action is not Action.ROLLBACK or change is None:
+        return None
+    if effective is None or effective.spec.change_control is None:
         return None
     rollbacks = TargetPromotions.of(s.other_promotions).rollbacks | {s.promotion.metadata.uid}
     deployed = {
         use.promotion_uid
         for use in change.status.used_by
-        if use.environment == environment and use.promotion_uid not in rollbacks
+        if use.environment == effective.name and use.promotion_uid not in rollbacks
     }
     if not deployed:
         return None
     name, until = change.metadata.name, back_out_until(change, rollbacks)
     # In the first seconds of a deployment, the change has its use, but not yet the phase Implement.
-    is_deploying = any(
-        p.metadata.uid in deployed and p.status.phase is not None and p.status.phase.executing
-        for p in TargetPromotions.of(s.other_promotions).open
-    )
-    if change.status.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW) and not is_deploying:
+    if change.status.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW) and not _is_deploying(s, deployed):
         return BackOut(
             covered=False,
             message=(
@@ -112,36 +109,41 @@ def back_out(s: Snapshot, now: datetime) -> BackOut | None:
             covered=False,
             message=f"change {name} does not cover a rollback{deadline}: create a change for the rollback",
         )
-    history = TargetHistory.of(s)
-    if not {top.promotion_uid for top in history.newest()} & deployed:
-        return BackOut(
-            covered=False,
-            message=(
-                f"what runs in {environment} was not deployed under change {name}: name the change that deployed it, "
-                "or create a change for the rollback"
-            ),
-        )
-    if (later := _started_after_request(s, deployed)) is not None:
-        return BackOut(
-            covered=False,
-            message=(
-                f"this rollback was already waiting when promotion {later.metadata.name} began, so it was not meant "
-                "for that deployment: abort it, and request a new one if that has to be rolled back"
-            ),
-        )
-    if s.release is None or not way_back(history, s.release, undoing=deployed).is_direct:
-        return BackOut(
-            covered=False,
-            message=(
-                f"change {name} only covers a rollback to the verified release that ran in {environment} before it, "
-                f"which is not {s.promotion.spec.release_ref.name}: create a change for the rollback"
-            ),
-        )
+    if (problem := _why_it_does_not_undo(s, name, effective.name, deployed)) is not None:
+        return BackOut(covered=False, message=problem)
     return BackOut(
         covered=True,
         message=f"change {name} covers this rollback until {local_or_utc(until, zone_name(s.calendar))}",
         until=until,
     )
+
+
+def _is_deploying(s: Snapshot, deployed: Collection[str]) -> bool:
+    return any(
+        each.metadata.uid in deployed and each.status.phase is not None and each.status.phase.executing
+        for each in TargetPromotions.of(s.other_promotions).open
+    )
+
+
+def _why_it_does_not_undo(s: Snapshot, change: str, environment: str, deployed: Collection[str]) -> str | None:
+    """None if the rollback takes back exactly what the promotions with the UIDs ``deployed`` have done."""
+    history = TargetHistory.of(s)
+    if not any(top.promotion_uid in deployed for top in history.newest()):
+        return (
+            f"what runs in {environment} was not deployed under change {change}: name the change that deployed it, "
+            "or create a change for the rollback"
+        )
+    if (later := _started_after_request(s, deployed)) is not None:
+        return (
+            f"this rollback was already waiting when promotion {later.metadata.name} began, so it was not meant "
+            "for that deployment: abort it, and request a new one if that has to be rolled back"
+        )
+    if s.release is None or not way_back(history, s.release, undoing=deployed).is_direct:
+        return (
+            f"change {change} only covers a rollback to the verified release that ran in {environment} before it, "
+            f"which is not {s.promotion.spec.release_ref.name}: create a change for the rollback"
+        )
+    return None
 
 
 def _started_after_request(s: Snapshot, deployed: Collection[str]) -> Promotion | None:

@@ -103,11 +103,7 @@ def change_status(
         base=base,
     )
     count = ballot.count(rights, now)
-    production = any(
-        effective_environments[name].spec.tier is Tier.PRODUCTION
-        for name in change.spec.environments
-        if name in effective_environments
-    )
+    production = _includes_production(change, effective_environments)
     verdict = change_state(
         change,
         count,
@@ -137,15 +133,12 @@ def change_status(
     # A deployment may have to go on in further clusters.
     may_go_on = may_start or verdict.phase is ChangePhase.IMPLEMENT
     unmet = count.unmet if may_go_on and change.status.plan_digest is not None else ()
-    is_open = not verdict.phase.ended and verdict.phase not in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
+    in_use = verdict.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
+    is_open = not verdict.phase.ended and not in_use
     statements = missing_statements(change, rights.persons, production=production) if is_open else ()
-    waits_for = f"{verdict.message}; {ratified.missing}" if ratified and owes_ratification(change) else verdict.message
     summary = count.summary if may_start else _when_used(change, ballot, rights)
     # Rules may change later. What was required when the change was used stays on record.
     keeps_summary = not may_start and summary == change.status.approvals_summary
-    # With the plans of only some environments, the risk would be too low.
-    is_risk_known = {plan.environment for plan in change.status.plans} >= set(effective_environments)
-    is_planned_activity = change.spec.activity is not None and change.status.phase not in (*BEGUN, *ENDED)
     return Assessment(
         change.status.with_fields(
             observed_generation=generation,
@@ -154,7 +147,7 @@ def change_status(
             outcome=verdict.outcome or change.status.outcome,
             subject=change_subject(change),
             observed_reviews=first_seen(change.status.review, change.status.observed_reviews, now),
-            risk=risk if change.status.plans and is_risk_known else None,
+            risk=risk if _is_risk_known(change, effective_environments) else None,
             plan_digest_demanded=_plan_digest_is_required(change, effective_environments, risk.effective),
             how_to_approve=how_to_approve(change, missing[0].role, change.status.plan_digest) if missing else None,
             required_approvals=roles_required(change.status) if keeps_summary else needs[:MAX_ROLES],
@@ -162,14 +155,36 @@ def change_status(
             uncounted_approvals=uncounted,
             unmet_conditions=unmet or None,
             how_to_confirm=how_to_confirm(change, unmet[0]) if unmet else None,
-            counted_approvals=count.counted if is_planned_activity else change.status.counted_approvals,
+            counted_approvals=count.counted if _is_planned_activity(change) else change.status.counted_approvals,
             missing_statements=statements or None,
             approvals_summary=summary or None,
-            waits_for=waits_for[:512] if not verdict.phase.ended else None,
-            in_use=verdict.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW),
+            waits_for=_waits_for(change, verdict, ratified),
+            in_use=in_use,
         ),
         min(filter(None, (verdict.retry_at, count.next_expiry if missing or unmet else None)), default=None),
     )
+
+
+def _includes_production(change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment]) -> bool:
+    known = (effective_environments[name] for name in change.spec.environments if name in effective_environments)
+    return any(each.spec.tier is Tier.PRODUCTION for each in known)
+
+
+def _is_risk_known(change: ChangeRequest, environments: Iterable[str]) -> bool:
+    """With the plans of only some environments, the risk would be too low."""
+    planned = {plan.environment for plan in change.status.plans}
+    return bool(planned) and planned >= set(environments)
+
+
+def _is_planned_activity(change: ChangeRequest) -> bool:
+    return change.spec.activity is not None and change.status.phase not in (*BEGUN, *ENDED)
+
+
+def _waits_for(change: ChangeRequest, state: ChangeState, ratified: Ratification | None) -> str | None:
+    if state.phase.ended:
+        return None
+    text = f"{state.message}; {ratified.missing}" if ratified and owes_ratification(change) else state.message
+    return text[:512]
 
 
 def _open_decisions(

@@ -1,6 +1,6 @@
 """Emergencies: which ones environments accept, what they permit, and the debts that remain from what they skip."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -147,21 +147,25 @@ def _periods(change: ChangeRequest, environment: str) -> Iterator[tuple[Temporar
 
 def refused_subjects(change: ChangeRequest, persons: Persons = BUILT_IN) -> Mapping[RbacSubject, str]:
     """Return the subjects that get no access, and why: approvers cannot grant it to themselves or their groups."""
-    entries = change.status.approvals
-    approvers = {same_person(name) for row in entries for name in (row.by, row.on_behalf_of) if name}
-    now = [row for row in entries if row.decision == "Approved" and row.generation == change.metadata.generation]
-    member = {group: row.by or "" for row in now for group in row.groups}
-    # Only the groups of the person who sent the approval are known, not those of the person they represent.
-    unknown = next((row.on_behalf_of for row in now if row.on_behalf_of), None)
+    entries, generation = change.status.approvals, change.metadata.generation
+    deciders = {same_person(name) for entry in entries for name in (entry.by, entry.on_behalf_of) if name}
+    approvals = [entry for entry in entries if entry.decision == "Approved" and entry.generation == generation]
     refused: dict[RbacSubject, str] = {}
     for each in (rbac_subject(subject) for entry in change.spec.access for subject in entry.subjects):
-        if each.kind == "User" and is_among(each.name, approvers, persons):
+        if each.kind == "User" and is_among(each.name, deciders, persons):
             refused[each] = "has decided on this emergency"
-        elif each.kind == "Group" and each.name in member:
-            refused[each] = f"includes {member[each.name]}, who approved this emergency: list the other members by name"
-        elif each.kind == "Group" and unknown is not None:
-            refused[each] = f"may include {unknown}, on whose behalf this was approved: list the members by name"
+        elif each.kind == "Group" and (cause := _why_group_is_refused(each.name, approvals)):
+            refused[each] = cause
     return refused
+
+
+def _why_group_is_refused(group: str, approvals: Sequence[Approval]) -> str | None:
+    if members := [entry.by or "" for entry in approvals if group in entry.groups]:
+        return f"includes {members[-1]}, who approved this emergency: list the other members by name"
+    # Only the groups of the person who sent the approval are known, not those of the person they represent.
+    if represented := [entry.on_behalf_of for entry in approvals if entry.on_behalf_of]:
+        return f"may include {represented[0]}, on whose behalf this was approved: list the members by name"
+    return None
 
 
 def _subjects(change: ChangeRequest, entry: TemporaryAccess, persons: Persons) -> frozenset[RbacSubject]:
@@ -300,17 +304,20 @@ def emergency_approvers(change: ChangeRequest, needs: Sequence[RoleCount] = ()) 
     for use in status.used_by:
         if use.approvals is not None or use.rollback:
             indexes.update(use.approvals or ())
-            continue
-        earlier = {seen.index for seen in status.observed if seen.at <= use.at}
-        indexes.update(
-            index
-            for index, entry in enumerate(status.approvals)
-            if entry.role in roles and entry.decision == "Approved" and (index in earlier or not earlier)
-        )
+        else:
+            indexes.update(_approvals_until(change, use.at, roles))
     entries = [status.approvals[index] for index in indexes]
     # The connector relays for everybody, so it is not one of them.
     people = (person for e in entries for person in (None if e.ticket else e.by, e.on_behalf_of))
     return frozenset(same_person(person) for person in people if person)
+
+
+def _approvals_until(change: ChangeRequest, at: datetime, roles: Collection[str]) -> Iterator[int]:
+    """The indexes of the approvals in ``roles`` that were seen by then; of all of them if no decision was."""
+    earlier = {seen.index for seen in change.status.observed if seen.at <= at}
+    for index, entry in enumerate(change.status.approvals):
+        if entry.role in roles and entry.decision == "Approved" and (index in earlier or not earlier):
+            yield index
 
 
 def count_without_ratifiers(change: ChangeRequest, ballot: Ballot[Approval], rights: Rights, now: datetime) -> Count:

@@ -89,23 +89,30 @@ def wrong_base(s: Snapshot) -> str | None:
         return (
             f"spec.version {release.spec.version} is not higher than {base.spec.version}, the version of spec.basedOn"
         )
-    expected = {short_digest(r.status.digest) for r in (base, release) if r.status.digest is not None}
-    started = s.promotion.status.execution is not None
-    if s.effective is not None and s.effective.name in s.production_environments and (s.plan is not None or started):
-        if s.plan is None:
+    if s.effective is not None and s.effective.name in s.production_environments:
+        if s.plan is not None:
+            running = _what_runs_instead(s, base, release)
+            if running is None:
+                return None
+            return f"spec.basedOn is {name}, but {s.effective.name} runs {running}: base the hotfix on what runs there"
+        if s.promotion.status.execution is not None:
             # The base was checked before the start. What runs now is already the result of this promotion.
             return None
-        if _runs_in_another_cluster(s, (base, release)):
-            return None
-        deployed = [r for r in s.revisions if r.status is HelmStatus.DEPLOYED]
-        unexpected = sorted({r.version or "something else" for r in deployed if r.release_digest not in expected})
-        if unexpected or not deployed:
-            running = ", ".join(unexpected).replace("_", "+") or "nothing"
-            return f"spec.basedOn is {name}, but {s.effective.name} runs {running}: base the hotfix on what runs there"
-        return None
     if not any(_runs_in_production(s, each) for each in (base, release)):
         return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
     return None
+
+
+def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | None:
+    """What Helm's storage shows in place of the base or the hotfix; None if it shows those."""
+    if _runs_in_another_cluster(s, (base, hotfix)):
+        return None
+    expected = {short_digest(each.status.digest) for each in (base, hotfix) if each.status.digest is not None}
+    deployed = [each for each in s.revisions if each.status is HelmStatus.DEPLOYED]
+    if not deployed:
+        return "nothing"
+    unexpected = sorted({each.version or "something else" for each in deployed if each.release_digest not in expected})
+    return ", ".join(unexpected).replace("_", "+") if unexpected else None
 
 
 def hotfix_origin(release: Release, releases: Mapping[str, Release]) -> Release | None:

@@ -351,39 +351,64 @@ def _used(
     """Return the state of a change that was used: Implement, Review, or Closed."""
     uses = uses_with_setbacks(change, promotions)
     until = back_out_until(change, {use.promotion_uid for use in uses if use.rollback})
-    # A review would end the cover for a rollback, so it waits for the watch period.
-    busy = any((p.status.phase is not None and not p.status.phase.final) or is_watched(p) for p in promotions)
     finished = {use.environment for use in change.status.used_by if use.finished}
     remaining = [name for name in change.spec.environments if name not in finished]
     is_over = until is not None and now >= until
     # A canceled change cannot be used again, but what was deployed still needs a review.
-    continues = remaining and change.spec.cancel is None and (count.complete or not is_over)
-    if busy or continues:
-        prefix = f"on hold ({change.spec.hold.reason}); " if change.spec.hold and continues else ""
-        message = (
-            f"{prefix}in implementation; not deployed yet: {', '.join(remaining)}" if remaining else "in implementation"
-        )
-        times = [t for t in (until, count.until) if t is not None and t > now]
-        approved = True if count.complete or not remaining else None
-        return ChangeState(
-            ChangePhase.IMPLEMENT, reasons.IN_IMPLEMENTATION, message, min(times, default=None), approved=approved
-        )
+    continues = bool(remaining) and change.spec.cancel is None and (count.complete or not is_over)
+    if continues or any(map(_delays_review, promotions)):
+        return _in_implementation(change, count, remaining, until, now, continues=continues)
     setbacks = "; ".join((*_setbacks(uses), *_doubts(change, uses)))
-    if is_over and not remaining and not setbacks and change.spec.type is ChangeType.STANDARD:
+    has_succeeded = is_over and not remaining and not setbacks
+    if has_succeeded and change.spec.type is ChangeType.STANDARD:
         # A successful standard change needs no review.
         message = "the standard change succeeded"
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=True, outcome=ReviewOutcome.SUCCESSFUL)
-    outcome = f"never succeeded in {', '.join(remaining)}" if remaining else "implemented"
-    if setbacks:
-        outcome = f"{setbacks}; {outcome}" if remaining else setbacks
-    cover = ""
-    if until is not None and not is_over:
-        cover = f"; covers a rollback until {local_or_utc(until, zone_name)}, or until it is reviewed"
-    state = _in_review(change, release, until if not is_over else None, outcome + cover, now, persons)
+    outcome = _describe_outcome(setbacks, remaining)
+    covers_until = None if is_over else until
+    cover = _describe_cover(covers_until, zone_name)
+    state = _in_review(change, release, covers_until, outcome + cover, now, persons)
     actual = outcome_of_uses(uses, is_complete=not remaining)
     if state.outcome is ReviewOutcome.SUCCESSFUL and actual is not ReviewOutcome.SUCCESSFUL:
         return replace(state, message=f"closed as {actual} ({outcome}), although {state.message}", outcome=actual)
     return state
+
+
+def _delays_review(promotion: Promotion) -> bool:
+    """A review would end the cover for a rollback, so it also waits for the watch period."""
+    phase = promotion.status.phase
+    return (phase is not None and not phase.final) or is_watched(promotion)
+
+
+def _in_implementation(
+    change: ChangeRequest,
+    count: Count,
+    remaining: Sequence[str],
+    until: datetime | None,
+    now: datetime,
+    *,
+    continues: bool,
+) -> ChangeState:
+    message = "in implementation"
+    if remaining:
+        prefix = f"on hold ({change.spec.hold.reason}); " if change.spec.hold and continues else ""
+        message = f"{prefix}in implementation; not deployed yet: {', '.join(remaining)}"
+    retry_at = min((time for time in (until, count.until) if time is not None and time > now), default=None)
+    approved = True if count.complete or not remaining else None
+    return ChangeState(ChangePhase.IMPLEMENT, reasons.IN_IMPLEMENTATION, message, retry_at, approved=approved)
+
+
+def _describe_outcome(setbacks: str, remaining: Sequence[str]) -> str:
+    if not remaining:
+        return setbacks or "implemented"
+    never = f"never succeeded in {', '.join(remaining)}"
+    return f"{setbacks}; {never}" if setbacks else never
+
+
+def _describe_cover(until: datetime | None, zone_name: str | None) -> str:
+    if until is None:
+        return ""
+    return f"; covers a rollback until {local_or_utc(until, zone_name)}, or until it is reviewed"
 
 
 def outcome_of_uses(uses: Sequence[Use], *, is_complete: bool) -> ReviewOutcome:
@@ -513,19 +538,25 @@ def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator
         ratifying = {**dict.fromkeys(emergency_approvers(change), APPROVER), **barred}
     elif status.required_approvals is None and status.phase not in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD):
         return
-    uncounted = {each.index for each in status.uncounted_approvals or ()}
-    latest = {(same_person(e.on_behalf_of or e.by or ""), e.role): (n, e) for n, e in enumerate(status.approvals)}
-    current = (change.metadata.generation, status.plan_digest)
-    counted = [
-        key
-        for key, (index, entry) in latest.items()
-        if entry.decision != "Withdrawn" and index not in uncounted and (entry.generation, entry.plan_digest) == current
-    ]
+    counted = _who_has_decided(change)
     approving = roles_for_next_start(change)
     for need in roles_asked(status):
         decided = frozenset(person for person, role in counted if role == need.role)
         excluded = barred if need.role in approving else ratifying
         yield DecisionRequest(need.role, APPROVE, need.count, excluded, decided, due)
+
+
+def _who_has_decided(change: ChangeRequest) -> list[tuple[str, str]]:
+    """Person and role of each standing decision about the current plan."""
+    status = change.status
+    uncounted = {each.index for each in status.uncounted_approvals or ()}
+    latest = {(same_person(e.on_behalf_of or e.by or ""), e.role): (n, e) for n, e in enumerate(status.approvals)}
+    current = (change.metadata.generation, status.plan_digest)
+    return [
+        key
+        for key, (index, entry) in latest.items()
+        if entry.decision != "Withdrawn" and index not in uncounted and (entry.generation, entry.plan_digest) == current
+    ]
 
 
 def roles_for_next_start(change: ChangeRequest) -> frozenset[str]:

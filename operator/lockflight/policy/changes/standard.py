@@ -153,10 +153,13 @@ def _exceeding(pattern: Pattern, target: PatternTarget) -> Iterator[str]:
         yield f"a release that failed its watch period in {target.environment}"
     if target.deleted_data:
         yield f"a release that {target.deleted_data}"
-    changes = target.delta
-    if isinstance(changes, str):
-        yield changes
-        return
+    if isinstance(target.delta, str):
+        yield target.delta
+    else:
+        yield from _exceeding_changes(pattern, target.delta, target.risk)
+
+
+def _exceeding_changes(pattern: Pattern, changes: PlanDifference, risk: RiskLevel) -> Iterator[str]:
     for move in (changes.version, *changes.charts):
         if not move.step.within(pattern.version_bump):
             allowed = f"allowed is {pattern.version_bump}"
@@ -168,8 +171,8 @@ def _exceeding(pattern: Pattern, target: PatternTarget) -> Iterator[str]:
     objects = [str(touched) for touched in changes.objects if touched.kind not in pattern.kinds]
     if objects:
         yield f"{join_names(objects)} (allowed kinds: {', '.join(pattern.kinds)})"
-    if target.risk.rank > pattern.max_risk.rank:
-        yield f"risk {target.risk} (allowed: {pattern.max_risk})"
+    if risk.rank > pattern.max_risk.rank:
+        yield f"risk {risk} (allowed: {pattern.max_risk})"
     yield from (f"{step} (external steps are not allowed)" for step in changes.steps)
     for name in (*changes.unstable, *changes.random_hooks):
         yield f"{name}, which renders differently each time, so its changes are not known"

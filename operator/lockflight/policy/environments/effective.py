@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api.common import ChangeType, RiskLevel, RoleCount, Tier, parse_duration
 from lockflight.api.environment import (
@@ -153,12 +153,7 @@ def _baseline_over_defaults(defaults: EnvironmentSpec, baseline: EnvironmentSpec
 
 
 def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problems) -> EnvironmentSpec:
-    if spec.soak and base.soak and parse_duration(spec.soak) < parse_duration(base.soak):
-        problems.refuse("soak", spec.soak, f"at least {base.soak}, the baseline of tier {spec.tier}")
-    if spec.calendar_ref and base.calendar_ref and spec.calendar_ref != base.calendar_ref:
-        problems.refuse("calendarRef", spec.calendar_ref.name, f"{base.calendar_ref.name}, as the baseline says")
-    if spec.require is Require.ANY and base.require is Require.ALL and base.promotes_from is not None:
-        problems.refuse("require", spec.require, "All, as the baseline says")
+    _refuse_laxer_spec(spec, base, problems)
     return base.with_fields(
         promotes_from=spec.promotes_from,
         require=spec.require or base.require,
@@ -194,6 +189,15 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problem
     )
 
 
+def _refuse_laxer_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problems) -> None:
+    if spec.soak and base.soak and parse_duration(spec.soak) < parse_duration(base.soak):
+        problems.refuse("soak", spec.soak, f"at least {base.soak}, the baseline of tier {spec.tier}")
+    if spec.calendar_ref and base.calendar_ref and spec.calendar_ref != base.calendar_ref:
+        problems.refuse("calendarRef", spec.calendar_ref.name, f"{base.calendar_ref.name}, as the baseline says")
+    if spec.require is Require.ANY and base.require is Require.ALL and base.promotes_from is not None:
+        problems.refuse("require", spec.require, "All, as the baseline says")
+
+
 def _merge_applications(
     own: Mapping[str, ApplicationValues], base: Mapping[str, ApplicationValues]
 ) -> dict[str, ApplicationValues]:
@@ -209,15 +213,7 @@ def _merge_applications(
 def _merge_entry(own: Entry | None, base: Entry | None, problems: _Problems) -> Entry | None:
     if own is None or base is None:
         return own or base
-    if base.branches and own.branches is not None and not (own.branches and set(own.branches) <= set(base.branches)):
-        problems.refuse("entry.branches", list(own.branches), f"a subset of {list(base.branches)}")
-    if base.tagged_only and own.tagged_only is False:
-        problems.refuse("entry.taggedOnly", "false", "true")
-    if base.require_window and own.require_window is False:
-        problems.refuse("entry.requireWindow", "false", "true")
-    for kind in own.waivable or ():
-        if kind in (base.evidence or ()) and kind not in (base.waivable or ()):
-            problems.refuse("entry.waivable", kind, ", ".join(base.waivable or ()) or "nothing, as the baseline says")
+    _refuse_laxer_entry(own, base, problems)
     return Entry(
         signed=_merge_lists(base.signed or (), own.signed or ()) or None,
         trust=merge_trust(own.trust, base.trust, problems.refuse),
@@ -228,6 +224,22 @@ def _merge_entry(own: Entry | None, base: Entry | None, problems: _Problems) -> 
         images=_merge_images(own.images, base.images, problems),
         require_window=base.require_window or own.require_window,
     )
+
+
+def _refuse_laxer_entry(own: Entry, base: Entry, problems: _Problems) -> None:
+    if base.branches and own.branches is not None:
+        # An empty list allows every branch.
+        is_narrower = bool(own.branches) and set(own.branches) <= set(base.branches)
+        if not is_narrower:
+            problems.refuse("entry.branches", list(own.branches), f"a subset of {list(base.branches)}")
+    if base.tagged_only and own.tagged_only is False:
+        problems.refuse("entry.taggedOnly", "false", "true")
+    if base.require_window and own.require_window is False:
+        problems.refuse("entry.requireWindow", "false", "true")
+    required, waivable = base.evidence or (), base.waivable or ()
+    for kind in own.waivable or ():
+        if kind in required and kind not in waivable:
+            problems.refuse("entry.waivable", kind, ", ".join(waivable) or "nothing, as the baseline says")
 
 
 def _merge_images(own: Images | None, base: Images | None, problems: _Problems) -> Images | None:
@@ -248,8 +260,6 @@ def _merge_change_control(
         return own or base
     if own.attempts and base.attempts and own.attempts > base.attempts:
         problems.refuse("changeControl.attempts", own.attempts, f"at most {base.attempts}")
-    attempts = min((a for a in (own.attempts, base.attempts) if a), default=None)
-    draft = base.draft if own.draft is None else own.draft
     standard = _merge_standard(own.standard, base.standard, problems)
     emergency = merge_emergency_control(
         own.emergency,
@@ -259,40 +269,35 @@ def _merge_change_control(
     )
     if own.independence is Independence.PERSON and base.independence is Independence.FUNCTION:
         problems.refuse("changeControl.independence", own.independence, "Function, as the baseline says")
-    independence = min(
-        (i for i in (own.independence, base.independence) if i), key=list(Independence).index, default=None
-    )
     if base.relays and not set(own.relays) <= set(base.relays):
         problems.refuse("changeControl.relays", list(own.relays), f"a subset of {list(base.relays)}")
-    relays = own.relays or base.relays
     system = base.change_system_ref or own.change_system_ref
     if system is not None and own.change_system_ref not in (None, system):
         problems.refuse("changeControl.changeSystemRef", "another system", f"{system.name}, as the baseline says")
-    common: dict[str, Any] = {
-        "standard": standard,
-        "emergency": emergency,
-        "draft": draft,
-        "attempts": attempts,
-        "relays": relays,
-        "change_system_ref": system,
-        "independence": independence,
-    }
-    if own.normal is None or base.normal is None:
-        normal = own.normal or base.normal
-        return ChangeControl(normal=normal, **common)
-    valid = [v for v in (own.normal.valid_for, base.normal.valid_for) if v]
-    if len(valid) == 2 and parse_duration(valid[0]) > parse_duration(valid[1]):
-        problems.refuse("changeControl.normal.validFor", valid[0], f"at most {valid[1]}")
-    normal = NormalChange(
-        approvals=_merge_role_counts(
-            "changeControl.normal.approvals", own.normal.approvals, base.normal.approvals, problems
-        ),
-        high_risk=_merge_role_counts(
-            "changeControl.normal.highRisk", own.normal.high_risk, base.normal.high_risk, problems
-        ),
-        valid_for=min(valid, key=parse_duration, default=None),
+    independences = [each for each in (own.independence, base.independence) if each]
+    return ChangeControl(
+        normal=_merge_normal(own.normal, base.normal, problems),
+        standard=standard,
+        emergency=emergency,
+        draft=base.draft if own.draft is None else own.draft,
+        attempts=min(filter(None, (own.attempts, base.attempts)), default=None),
+        relays=own.relays or base.relays,
+        change_system_ref=system,
+        independence=min(independences, key=list(Independence).index, default=None),
     )
-    return ChangeControl(normal=normal, **common)
+
+
+def _merge_normal(own: NormalChange | None, base: NormalChange | None, problems: _Problems) -> NormalChange | None:
+    if own is None or base is None:
+        return own or base
+    if own.valid_for and base.valid_for and parse_duration(own.valid_for) > parse_duration(base.valid_for):
+        problems.refuse("changeControl.normal.validFor", own.valid_for, f"at most {base.valid_for}")
+    periods = [each for each in (own.valid_for, base.valid_for) if each]
+    return NormalChange(
+        approvals=_merge_role_counts("changeControl.normal.approvals", own.approvals, base.approvals, problems),
+        high_risk=_merge_role_counts("changeControl.normal.highRisk", own.high_risk, base.high_risk, problems),
+        valid_for=min(periods, key=parse_duration, default=None),
+    )
 
 
 def _merge_standard(
@@ -343,6 +348,14 @@ def _merge_role_counts(
 
 def _check_tier_minimum(spec: EnvironmentSpec, problems: _Problems) -> None:
     """Report what every environment of the tier must have, whatever its baseline says."""
+    _check_minimum_of_exit(spec, problems)
+    if spec.tier is not Tier.PRODUCTION and spec.data and DataClass.PRODUCTION in spec.data.allowed:
+        problems.refuse("data.allowed", ", ".join(spec.data.allowed), "Synthetic and Anonymized below tier Production")
+    _check_minimum_of_entry(spec.entry, spec.tier, problems)
+    _check_minimum_of_change_control(spec.change_control, spec.tier, problems)
+
+
+def _check_minimum_of_exit(spec: EnvironmentSpec, problems: _Problems) -> None:
     signers = {need.role for need in (spec.exit.sign_offs if spec.exit else ())}
     for role in FLOOR_SIGN_OFFS.get(spec.tier, ()):
         if role not in signers:
@@ -354,21 +367,27 @@ def _check_tier_minimum(spec: EnvironmentSpec, problems: _Problems) -> None:
     for check in checks:
         if check.ignores_failure and spec.tier.rank >= Tier.UAT.rank:
             problems.refuse(f"exit.verification[{check.name}].ignoreFailure", "true", f"absent in tier {spec.tier}")
-    if spec.tier is not Tier.PRODUCTION and spec.data and DataClass.PRODUCTION in spec.data.allowed:
-        problems.refuse("data.allowed", ", ".join(spec.data.allowed), "Synthetic and Anonymized below tier Production")
-    if spec.entry and spec.entry.signed and spec.entry.trust is None:
+
+
+def _check_minimum_of_entry(entry: Entry | None, tier: Tier, problems: _Problems) -> None:
+    if entry and entry.signed and entry.trust is None:
         problems.refuse("entry.trust", "absent", "set, because entry.signed requires signatures")
-    images = spec.entry.images.require if spec.entry and spec.entry.images else None
-    if spec.tier.rank >= Tier.UAT.rank and images is not ImagePolicy.DIGEST:
-        problems.refuse("entry.images.require", images or "absent", f"Digest in tier {spec.tier}")
-    if spec.change_control is None and spec.tier is Tier.PRODUCTION:
-        problems.refuse("changeControl", "absent", "set, with approvals for normal changes, in tier Production")
-    if spec.change_control is not None and spec.change_control.normal is None:
+    images = entry.images.require if entry and entry.images else None
+    if tier.rank >= Tier.UAT.rank and images is not ImagePolicy.DIGEST:
+        problems.refuse("entry.images.require", images or "absent", f"Digest in tier {tier}")
+
+
+def _check_minimum_of_change_control(control: ChangeControl | None, tier: Tier, problems: _Problems) -> None:
+    if control is None:
+        if tier is Tier.PRODUCTION:
+            problems.refuse("changeControl", "absent", "set, with approvals for normal changes, in tier Production")
+        return
+    if control.normal is None:
         problems.refuse("changeControl.normal", "absent", "set to the approvals that a normal change needs")
-    emergency = spec.change_control.emergency if spec.change_control else None
-    severities = (emergency.severities or DEFAULT_SEVERITIES) if emergency else ()
-    if spec.tier is Tier.PRODUCTION and set(severities) - set(DEFAULT_SEVERITIES):
-        problems.refuse("changeControl.emergency.severities", ", ".join(severities), "Sev1 in tier Production")
+    if tier is Tier.PRODUCTION and control.emergency:
+        severities = control.emergency.severities or DEFAULT_SEVERITIES
+        if set(severities) - set(DEFAULT_SEVERITIES):
+            problems.refuse("changeControl.emergency.severities", ", ".join(severities), "Sev1 in tier Production")
 
 
 def _check_upstream(

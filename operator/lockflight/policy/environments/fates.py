@@ -509,7 +509,7 @@ class _Replay:
 
     def _after_failure(self, step: _Step, at: datetime) -> None:
         """What runs is what the promotion found when it had failed, and had backed out if it could."""
-        promotion, release = step.promotion, step.promotion.spec.release_ref.name
+        promotion = step.promotion
         left = dict.fromkeys(each.release for each in promotion.status.left or () if each.release)
         backed_out = _Place(State.BACKED_OUT, at, promotion)
         if step.is_backed_out:
@@ -523,10 +523,15 @@ class _Replay:
         replaced = _Place(State.ROLLED_BACK if has_returned else State.REPLACED, at, promotion, next(iter(left)))
         gone = [(stay, cluster) for stay, cluster in self._in(step.cluster) if stay.release not in left]
         self._end(gone, backed_out if step.is_backed_out else replaced)
+        self._keep_running(list(left), step, at)
+
+    def _keep_running(self, left: Sequence[str], step: _Step, at: datetime) -> None:
+        """Note that the releases which a failed promotion has ``left`` run, whole or in part."""
+        promotion = step.promotion
         for name in left:
             stay = next((stay for stay, _ in self._in(step.cluster) if stay.release == name), None)
             if stay is None:
-                is_own = name == release and not step.is_backed_out
+                is_own = name == promotion.spec.release_ref.name and not step.is_backed_out
                 stay = self._stay_of(promotion) if is_own else self._new_stay(name, None)
                 self._arrive(stay, step.cluster, at)
             stay.is_partial = len(left) > 1 or (stay.promotion is promotion and step.done_at is None)
@@ -545,17 +550,18 @@ class _Replay:
             elif is_unknown or _is_lost(stay.promotion, environment, cluster):
                 self._end([(stay, cluster)], _Place(State.UNKNOWN, since))
         for target in targets:
-            cluster = cluster_of(target.namespace) if environment.clusters else _EVERYWHERE
-            was_ended = any(
-                place.state is State.REMOVED and place.at >= target.deployed_at
-                for stay in self.stays
-                for place in stay.places.values()
-            )
-            if not self._in(cluster) and not was_ended:
-                for release in _releases_of(target):
-                    stay = self._new_stay(release, None)
-                    stay.is_partial = target.components is not None or target.state == PARTLY_REMOVED
-                    self._arrive(stay, cluster, target.deployed_at)
+            self._add_if_missing(target, cluster_of(target.namespace) if environment.clusters else _EVERYWHERE)
+
+    def _add_if_missing(self, target: TargetStatus, cluster: str) -> None:
+        """Add what the environment shows where no promotion has left anything, unless it was removed since."""
+        places = (place for stay in self.stays for place in stay.places.values())
+        was_removed = any(place.state is State.REMOVED and place.at >= target.deployed_at for place in places)
+        if self._in(cluster) or was_removed:
+            return
+        for release in _releases_of(target):
+            stay = self._new_stay(release, None)
+            stay.is_partial = target.components is not None or target.state == PARTLY_REMOVED
+            self._arrive(stay, cluster, target.deployed_at)
 
     def _end_by_deleted(self, stay: _Stay, cluster: str, successor: str, at: datetime) -> None:
         """A deleted promotion brought ``successor``. Only a hotfix can be deployed over a higher version."""

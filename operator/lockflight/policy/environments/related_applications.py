@@ -40,29 +40,36 @@ def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> Relate
     result = RelatedApplication(
         query.application, executing_promotion=at_work.metadata.name if at_work else "", pending_releases=coming
     )
-    prefixes = tuple(f"{name}-" for name in query.longer)
-    own_revisions = tuple(
-        r
-        for r in revisions
-        if r.promotion_uid
-        and (r.release_digest in releases.by_digest or not (prefixes and r.helm_release.startswith(prefixes)))
-    )
-    latest = [newest_revision(own_revisions, name) for name in sorted({r.helm_release for r in own_revisions})]
-    latest = [r for r in latest if r is not None and r.status is not HelmStatus.UNINSTALLED]
-    if not latest:
+    installed = _installed_revisions(query, releases, revisions)
+    if not installed:
         return result
-    unknown = next((r for r in latest if r is not None and r.release_digest not in releases.by_digest), None)
-    digests = {r.release_digest for r in latest if r is not None}
+    unknown = next((each for each in installed if each.release_digest not in releases.by_digest), None)
     if unknown is not None:
         message = f"the Release behind Helm release {unknown.helm_release} was deleted: create it again, unchanged"
         return replace(result, problem=message)
+    digests = {each.release_digest for each in installed}
     if len(digests) > 1:
         return replace(result, problem=f"{len(digests)} of its releases are partly deployed: promote one of them again")
     verified = all(
-        r is not None and r.status is HelmStatus.DEPLOYED and _verified(r, query.environment, visits, releases)
-        for r in latest
+        each.status is HelmStatus.DEPLOYED and _verified(each, query.environment, visits, releases)
+        for each in installed
     )
     return replace(result, release=releases.by_digest[digests.pop()], verified=verified)
+
+
+def _installed_revisions(
+    query: NeighborQuery, releases: ApplicationReleases, revisions: Iterable[Revision]
+) -> list[Revision]:
+    """The newest revision that Lockflight made of each of the application's Helm releases, unless it is uninstalled."""
+    prefixes_of_others = tuple(f"{name}-" for name in query.longer)
+    own = tuple(
+        each
+        for each in revisions
+        if each.promotion_uid
+        and (each.release_digest in releases.by_digest or not each.helm_release.startswith(prefixes_of_others))
+    )
+    newest = (newest_revision(own, name) for name in sorted({each.helm_release for each in own}))
+    return [each for each in newest if each is not None and each.status is not HelmStatus.UNINSTALLED]
 
 
 def _verified(revision: Revision, environment: str, visits: TargetPromotions, releases: ApplicationReleases) -> bool:

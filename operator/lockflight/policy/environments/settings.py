@@ -35,22 +35,26 @@ def merge_drift_rules(
     if own.ignore and base.ignore is not None and not set(own.ignore) <= set(base.ignore):
         allowed = f"a subset of {list(base.ignore)}" if base.ignore else "none, as the baseline says"
         refuse("drift.ignore", list(own.ignore), allowed)
-    # An accepted addition is an ignored difference, so a baseline that limits those limits additions, too.
-    if own.additions and (base.additions is not None or base.ignore is not None):
-        allowed_names = base.additions.dump() if base.additions else {}
-        for setting, names in own.additions.dump().items():
-            if not set(names) <= set(limit := allowed_names.get(setting, [])):
-                refuse(
-                    f"drift.additions.{setting}",
-                    names,
-                    f"a subset of {limit}" if limit else "none, until the baseline names them in drift.additions",
-                )
+    _refuse_more_additions(own, base, refuse)
     return DriftRules(
-        mode=max((m for m in (own.mode, base.mode) if m), key=order.index, default=None),
-        interval=min((i for i in (own.interval, base.interval) if i), key=parse_duration, default=None),
+        mode=max(filter(None, (own.mode, base.mode)), key=order.index, default=None),
+        interval=min(filter(None, (own.interval, base.interval)), key=parse_duration, default=None),
         ignore=base.ignore if own.ignore is None else own.ignore,
         additions=base.additions if own.additions is None else own.additions,
     )
+
+
+def _refuse_more_additions(own: DriftRules, base: DriftRules, refuse: Callable[[str, object, str], None]) -> None:
+    # An accepted addition is an ignored difference, so a baseline that limits those limits additions, too.
+    is_limited = base.additions is not None or base.ignore is not None
+    if not own.additions or not is_limited:
+        return
+    limits = base.additions.dump() if base.additions else {}
+    for setting, names in own.additions.dump().items():
+        limit = limits.get(setting, [])
+        if not set(names) <= set(limit):
+            allowed = f"a subset of {limit}" if limit else "none, until the baseline names them in drift.additions"
+            refuse(f"drift.additions.{setting}", names, allowed)
 
 
 def drift_mode(spec: EnvironmentSpec) -> DriftMode:
@@ -168,27 +172,44 @@ def merge_emergency_control(
     if base is None:
         refuse(_EMERGENCY_FIELD, "given", "absent, because the baseline accepts no emergencies")
         return None
-    severities, bypass = base.severities or DEFAULT_SEVERITIES, base.bypass or ()
-    additional = [s for s in own.severities or () if s not in severities]
-    if additional:
-        refuse(f"{_EMERGENCY_FIELD}.severities", ", ".join(additional), f"a subset of {', '.join(severities)}")
-    not_allowed = [b for b in own.bypass or () if b not in bypass]
-    if not_allowed:
-        refuse(f"{_EMERGENCY_FIELD}.bypass", ", ".join(not_allowed), f"a subset of {', '.join(bypass) or 'nothing'}")
-    allowed_bypass = tuple(b for b in bypass if own.bypass is None or b in own.bypass)
-    down_to = max((t for t in (own.order_down_to, base.order_down_to) if t), key=lambda t: t.rank, default=None)
-    if own.order_down_to and base.order_down_to and own.order_down_to.rank < base.order_down_to.rank:
-        refuse(f"{_EMERGENCY_FIELD}.orderDownTo", own.order_down_to, f"{base.order_down_to} or higher")
+    severities = _merge_severities(own.severities or (), base.severities or DEFAULT_SEVERITIES, refuse)
+    bypass = _merge_bypass(own.bypass, base.bypass or (), refuse)
+    down_to = _merge_lowest_tier(own.order_down_to, base.order_down_to, refuse)
     return EmergencyControl(
         approvals=counts(f"{_EMERGENCY_FIELD}.approvals", own.approvals, base.approvals),
-        severities=tuple(s for s in own.severities or severities if s in severities) or severities,
-        bypass=allowed_bypass,
-        order_down_to=down_to if Bypass.ORDER in allowed_bypass else None,
+        severities=severities,
+        bypass=bypass,
+        order_down_to=down_to if Bypass.ORDER in bypass else None,
         ratify=_merge_ratification(own.ratify, base.ratify, refuse, counts),
         review_within=_merge_period(
             f"{_EMERGENCY_FIELD}.reviewWithin", own.review_within, base.review_within, DEFAULT_REVIEW_WITHIN, refuse
         ),
     )
+
+
+def _merge_severities(
+    own: Sequence[IncidentSeverity], base: Sequence[IncidentSeverity], refuse: Refuse
+) -> tuple[IncidentSeverity, ...]:
+    if additional := [each for each in own if each not in base]:
+        refuse(f"{_EMERGENCY_FIELD}.severities", ", ".join(additional), f"a subset of {', '.join(base)}")
+    return tuple(each for each in own if each in base) or tuple(base)
+
+
+def _merge_bypass(own: Sequence[Bypass] | None, base: Sequence[Bypass], refuse: Refuse) -> tuple[Bypass, ...]:
+    if own is None:
+        return tuple(base)
+    if additional := [each for each in own if each not in base]:
+        refuse(f"{_EMERGENCY_FIELD}.bypass", ", ".join(additional), f"a subset of {', '.join(base) or 'nothing'}")
+    return tuple(each for each in base if each in own)
+
+
+def _merge_lowest_tier(own: Tier | None, base: Tier | None, refuse: Refuse) -> Tier | None:
+    if own is None or base is None:
+        return own or base
+    if own.rank < base.rank:
+        refuse(f"{_EMERGENCY_FIELD}.orderDownTo", own, f"{base} or higher")
+        return base
+    return own
 
 
 def _merge_ratification(

@@ -67,11 +67,8 @@ def way_back(history: TargetHistory, to: Release | None = None, *, undoing: Coll
     since = min(filter(None, map(history.last_arrival, digests)), default=None)
     crossed = _crossed(history, targets, digests, since)
     irreversible = [each.metadata.name for each in crossed if each and each.spec.irreversible()]
-    irreversible += [
-        each.spec.release_ref.name
-        for each in (history.irreversible_since(since) if since is not None else ())
-        if short_digest(each.status.release_digest or "") not in digests
-    ]
+    if since is not None:
+        irreversible += _other_irreversible_releases(history, digests, since)
     is_direct = to is not None and _ran_before(history, to, undoing)
     return WayBack(
         revisions,
@@ -80,6 +77,15 @@ def way_back(history: TargetHistory, to: Release | None = None, *, undoing: Coll
         is_direct=is_direct,
         higher_than=_lower_version(history, to, is_direct=is_direct) if to is not None else None,
     )
+
+
+def _other_irreversible_releases(history: TargetHistory, digests: Collection[str], since: datetime) -> list[str]:
+    """The releases, other than those with ``digests``, whose promotions have done something irreversible since."""
+    return [
+        each.spec.release_ref.name
+        for each in history.irreversible_since(since)
+        if short_digest(each.status.release_digest or "") not in digests
+    ]
 
 
 def _newest(revisions: Iterable[Revision], helm_release: str) -> Revision | None:

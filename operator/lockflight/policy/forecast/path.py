@@ -1,8 +1,9 @@
 """The path of a release to an environment as a timeline. Each forecast starts where the previous environment ends."""
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier, parse_duration
@@ -50,47 +51,54 @@ def waypoints(
     s: Snapshot, forecast: StartForecast, reached: datetime, start: datetime, now: datetime
 ) -> tuple[Note, ...]:
     """Return the trains, windows, freezes, and meetings before the start, and when approvals become useful."""
-    rows: list[Note] = []
-    effective, calendar = s.effective, s.calendar
     change = forecast.assumed.change
-    control = effective.spec.change_control if effective else None
-
-    def local(when: datetime) -> str:
-        zone = load_time_zone(calendar.spec.time_zone) if calendar is not None else UTC
-        return f"{when.astimezone(zone):%Y-%m-%d %H:%M %Z}" if when != FOREVER else "it is lifted"
-
+    control = s.effective.spec.change_control if s.effective else None
+    notes: list[Note] = []
     if control is not None and control.normal is not None and change is not None and change.spec.schedule is None:
         lasts = control.normal.valid_for or DEFAULT_VALID_FOR
-        if start - parse_duration(lasts) > now:
-            rows.append(Note(start - parse_duration(lasts), f"approve from now on: approvals expire after {lasts}"))
-    if calendar is not None and effective is not None:
-        try:
-            raised = now if change is None or change.metadata.name == NEW_CHANGE else change.metadata.creation_timestamp
-            meeting = meeting_for(calendar, raised or now) if control is not None else None
-            if meeting is not None and meeting.at >= now:
-                rows.append(
-                    Note(
-                        meeting.at, f"CAB meeting {meeting.name}, for changes raised before {local(meeting.submit_by)}"
-                    )
-                )
-            if s.release is not None and effective.spec.tier.rank >= Tier.UAT.rank and calendar.spec.sprint is not None:
-                assigned = assign_train(s.release, calendar, start).row
-                opens = assigned.production if effective.spec.tier is Tier.PRODUCTION else assigned.candidate
-                rows.append(Note(opens, f"train {assigned.name} opens, until {local(assigned.production_until)}"))
-            entries = build_schedule([calendar], (), (), reached, start + timedelta(seconds=1)).entries
-            rows += [
-                Note(e.start, f"{e.title}, until {local(e.end)}")
-                for e in entries  # Of the change windows, only the one in which the deployment starts.
-                if e.kind is EntryKind.WINDOW and control is not None and e.end is not None and e.start <= start < e.end
-            ]
-            rows += [
-                Note(time.span.start, f"{time.freeze.spec.reason}: freeze {time.name}, until {local(time.span.end)}")
-                for time in _freezes_on_the_way(s, calendar, effective, Span(reached, start))
-            ]
-        except (InvalidTime, UnknownTrain):
-            pass
-    ordered = sorted(dict.fromkeys(rows), key=lambda note: note.at)
+        useful_from = start - parse_duration(lasts)
+        if useful_from > now:
+            notes.append(Note(useful_from, f"approve from now on: approvals expire after {lasts}"))
+    raised = now if change is None or change.metadata.name == NEW_CHANGE else change.metadata.creation_timestamp
+    # The notes up to a fault in the calendar are kept.
+    with suppress(InvalidTime, UnknownTrain):
+        for notes_of_one_kind in _calendar_notes(s, raised or now, reached, start, now):
+            notes += notes_of_one_kind
+    ordered = sorted(dict.fromkeys(notes), key=lambda note: note.at)
     return tuple(ordered[-_MAX_NOTES:])
+
+
+def _calendar_notes(
+    s: Snapshot, raised: datetime, reached: datetime, start: datetime, now: datetime
+) -> Iterator[list[Note]]:
+    """The meeting, the train, the window, and the freezes. Raises InvalidTime and UnknownTrain."""
+    effective, calendar = s.effective, s.calendar
+    if calendar is None or effective is None:
+        return
+    tier, is_controlled = effective.spec.tier, effective.spec.change_control is not None
+
+    def local(when: datetime) -> str:
+        zone = load_time_zone(calendar.spec.time_zone)
+        return f"{when.astimezone(zone):%Y-%m-%d %H:%M %Z}" if when != FOREVER else "it is lifted"
+
+    meeting = meeting_for(calendar, raised) if is_controlled else None
+    if meeting is not None and meeting.at >= now:
+        yield [Note(meeting.at, f"CAB meeting {meeting.name}, for changes raised before {local(meeting.submit_by)}")]
+    if s.release is not None and tier.rank >= Tier.UAT.rank and calendar.spec.sprint is not None:
+        train = assign_train(s.release, calendar, start).row
+        opens = train.production if tier is Tier.PRODUCTION else train.candidate
+        yield [Note(opens, f"train {train.name} opens, until {local(train.production_until)}")]
+    entries = build_schedule([calendar], (), (), reached, start + timedelta(seconds=1)).entries
+    if is_controlled:
+        yield [
+            Note(entry.start, f"{entry.title}, until {local(entry.end)}")
+            for entry in entries  # Of the change windows, only the one in which the deployment starts.
+            if entry.kind is EntryKind.WINDOW and entry.end is not None and entry.start <= start < entry.end
+        ]
+    yield [
+        Note(time.span.start, f"{time.freeze.spec.reason}: freeze {time.name}, until {local(time.span.end)}")
+        for time in _freezes_on_the_way(s, calendar, effective, Span(reached, start))
+    ]
 
 
 def _freezes_on_the_way(
@@ -200,12 +208,7 @@ def _stage(
     if open_ is not None and open_.status.execution is not None and not is_between_clusters(open_):
         return _running_stage(s, name, tier, open_, takes, now, release)
     gates = outlook.verdicts(reached)
-    # What waits for the environments before is settled when this one is reached.
-    uncertain = [
-        v
-        for v in gates
-        if v.gate in outlook.not_evaluated and not v.verdict.open and v.verdict.reason != reasons.UPSTREAM_NOT_PASSED
-    ]
+    uncertain = _closed_for_own_reasons([each for each in gates if each.gate in outlook.not_evaluated])
     denied = next((v for v in uncertain if v.verdict.outcome is Outcome.DENIED), None)
     forecast = forecast_start(s, reached, given_at=now, resolved_gates=outlook.not_evaluated)
     people = (*_promotes(effective, release, name, open_), *forecast.people, *people_to_act(uncertain))
@@ -226,6 +229,11 @@ def _stage(
         blocked=further.blocked,
     )
     return stage, with_passage(release, _passage(s, name, further.end)) if further.end is not None else release
+
+
+def _closed_for_own_reasons(gates: Sequence[NamedVerdict]) -> list[NamedVerdict]:
+    """What waits for the environments before is settled when this one is reached."""
+    return [each for each in gates if not each.verdict.open and each.verdict.reason != reasons.UPSTREAM_NOT_PASSED]
 
 
 def _reached(

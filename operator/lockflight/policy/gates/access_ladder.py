@@ -15,7 +15,7 @@ from lockflight.policy.access.ladder import (
     restricted_holdings,
     unlisted_programs,
 )
-from lockflight.policy.access.rbac import Holding
+from lockflight.policy.access.rbac import Holding, RbacSubject
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
@@ -26,75 +26,72 @@ _MAX_LISTED: Final = 8
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/accessladder.md."""
-    tier, ladder = inputs.effective.spec.tier, inputs.snapshot.ladder
+    tier, ladder, recheck_at = inputs.effective.spec.tier, inputs.snapshot.ladder, now + RECHECK_INTERVAL
     if HIGHEST_LEVEL[tier] is AccessLevel.ADMIN and not inputs.effective.promotes_from:
         return not_applicable(f"tier {tier} does not limit access, and no environment is upstream")
     if ladder is None:
-        return waiting(
-            reasons.CANNOT_EVALUATE, "access to the target namespace has not been read yet", now + RECHECK_INTERVAL
-        )
+        return waiting(reasons.CANNOT_EVALUATE, "access to the target namespace has not been read yet", recheck_at)
     if isinstance(ladder, PlanProblem):
-        return waiting(
-            reasons.CANNOT_EVALUATE,
-            f"cannot read who has access to the target namespace: {ladder.message}",
-            now + RECHECK_INTERVAL,
-        )
+        message = f"cannot read who has access to the target namespace: {ladder.message}"
+        return waiting(reasons.CANNOT_EVALUATE, message, recheck_at)
     namespace = inputs.environment.target_namespace(inputs.release.spec.application)
     operators = operations_subjects(inputs.effective.spec.access or ())
-    releasing_operators = [
-        str(subject)
-        for subject in (*operators, *sorted(ladder.exempt))
-        if subject in ladder.releasers - ladder.programs
-    ]
-    if releasing_operators:
+    if releasing_operators := _releasing_operators(ladder, operators):
         return waiting(
             reasons.OPERATIONS_MAY_RELEASE,
             f"{_first_few(releasing_operators)} with purpose Operations may also create Releases in "
             f"{inputs.snapshot.stack}, but those who operate an environment must not decide what runs there: remove "
             "purpose Operations from spec.access, or the right to create Releases",
-            now + RECHECK_INTERVAL,
+            recheck_at,
         )
-    programs = [row for row in ladder.target if row.subject in ladder.programs and row.cluster_wide]
-    if inputs.effective.spec.programs is not None:
-        powerful = [
-            row for row in programs if row.level.rank > HIGHEST_LEVEL[tier].rank and row.subject not in operators
-        ]
-        unlisted = [
-            f"{row.subject} has {row.level} through {row.binding}"
-            for row in unlisted_programs(powerful, inputs.effective.spec.programs)
-        ]
-        if unlisted:
-            name = inputs.environment.metadata.name
-            return waiting(
-                reasons.PROGRAM_NOT_DECLARED,
-                f"{_first_few(unlisted)}, but is not listed in spec.programs of {name}: add the output of "
-                f"lockflight -n {inputs.snapshot.stack} env access {name} --draft",
-                now + RECHECK_INTERVAL,
-            )
+    programs = [each for each in ladder.target if each.subject in ladder.programs and each.cluster_wide]
+    if undeclared := _undeclared_programs(inputs, programs, operators):
+        name = inputs.environment.metadata.name
+        return waiting(
+            reasons.PROGRAM_NOT_DECLARED,
+            f"{_first_few(undeclared)}, but is not listed in spec.programs of {name}: add the output of "
+            f"lockflight -n {inputs.snapshot.stack} env access {name} --draft",
+            recheck_at,
+        )
     holdings = tuple(restricted_holdings(ladder, namespace_in(namespace), operators))
     above_limit = [
-        _describe(row, inputs.snapshot.stack) for row in holdings if row.level.rank > HIGHEST_LEVEL[tier].rank
+        _describe(each, inputs.snapshot.stack) for each in holdings if each.level.rank > HIGHEST_LEVEL[tier].rank
     ]
     if above_limit:
         return waiting(
             reasons.ACCESS_ABOVE_CEILING,
             f"{_first_few(above_limit)} in {namespace}, but tier {tier} allows at most {HIGHEST_LEVEL[tier]}: remove "
             "the binding, or list those who operate the environment in spec.access with purpose Operations",
-            now + RECHECK_INTERVAL,
+            recheck_at,
         )
-    above_upstream = list(_above_upstream(ladder, holdings))
-    if above_upstream:
+    if above_upstream := list(_above_upstream(ladder, holdings)):
         return waiting(
             reasons.ACCESS_ABOVE_UPSTREAM,
             f"{_first_few(above_upstream)}: access must not grow toward production; remove the binding in {namespace}, "
             "or grant the same access upstream",
-            now + RECHECK_INTERVAL,
+            recheck_at,
         )
-    program_count = len({row.subject for row in programs})
+    program_count = len({each.subject for each in programs})
     return passed(
         f"{len(highest_levels(holdings))} subject(s) have access, none above {HIGHEST_LEVEL[tier]} or above upstream"
         + (f"; {program_count} program(s) of the cluster are not checked" if program_count else "")
     )
+
+
+def _releasing_operators(ladder: Ladder, operators: Sequence[RbacSubject]) -> list[str]:
+    releasers = ladder.releasers - ladder.programs
+    return [str(subject) for subject in (*operators, *sorted(ladder.exempt)) if subject in releasers]
+
+
+def _undeclared_programs(inputs: GateInput, programs: Sequence[Holding], operators: Sequence[RbacSubject]) -> list[str]:
+    """The programs with more access than the tier allows, if the environment has a list that lacks them."""
+    spec = inputs.effective.spec
+    if spec.programs is None:
+        return []
+    ceiling = HIGHEST_LEVEL[spec.tier]
+    powerful = [each for each in programs if each.level.rank > ceiling.rank and each.subject not in operators]
+    unlisted = unlisted_programs(powerful, spec.programs)
+    return [f"{each.subject} has {each.level} through {each.binding}" for each in unlisted]
 
 
 def _describe(row: Holding, stack: str) -> str:

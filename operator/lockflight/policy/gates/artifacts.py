@@ -30,26 +30,34 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(reasons.PLAN_MISSING, f"it is not known what would be applied: {plan.message}")
     if plan is None:
         return waiting(reasons.PLAN_MISSING, "it is not known yet what would be applied: see gate Binding")
+    rule = (entry.images.require if entry and entry.images else None) or ImagePolicy.ANY
+    closed = _changed_charts(inputs, plan) or _config_release_problem(inputs, plan) or _unpinned_images(plan, rule, now)
+    if closed is not None:
+        return closed
+    if inputs.rollback:
+        return _same_images_as_before(inputs, plan, rule)
+    return _same_images_as_upstream(inputs, plan, rule, now)
+
+
+def _changed_charts(inputs: GateInput, plan: Plan) -> Verdict | None:
     pinned = {c.name: c.chart_digest for c in inputs.release.status.components}
     changed = [c.name for c in plan.components if pinned.get(c.name) != c.chart_digest]
-    if changed:
-        return denied(
-            reasons.CHART_NOT_PINNED,
-            f"the charts of {', '.join(changed)} differ from those that release {inputs.release.metadata.name} was "
-            "created with: create the release again as a new version",
-        )
-    config_problem = _config_release_problem(inputs, plan)
-    if config_problem is not None:
-        return config_problem
-    rule = (entry.images.require if entry and entry.images else None) or ImagePolicy.ANY
+    if not changed:
+        return None
+    return denied(
+        reasons.CHART_NOT_PINNED,
+        f"the charts of {', '.join(changed)} differ from those that release {inputs.release.metadata.name} was "
+        "created with: create the release again as a new version",
+    )
+
+
+def _unpinned_images(plan: Plan, rule: ImagePolicy, now: datetime) -> Verdict | None:
     unresolved = [image for image in plan.unresolved_images if not satisfies_policy(image, rule)]
     if unresolved:
+        causes = (f"{_images_where(plan, image.__eq__)}: {plan.unresolved_images[image]}" for image in unresolved)
         return waiting(
             reasons.IMAGE_NOT_RESOLVED,
-            f"entry.images.require is {rule}, but the digests of these images are not known: "
-            + "; ".join(
-                f"{_images_where(plan, image.__eq__)}: {plan.unresolved_images[image]}" for image in unresolved
-            ),
+            f"entry.images.require is {rule}, but the digests of these images are not known: {'; '.join(causes)}",
             now + RECHECK_INTERVAL,
         )
     unpinned = _images_where(plan, lambda image: not satisfies_policy(image, rule))
@@ -59,26 +67,30 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"entry.images.require is {rule}, but these images are named less precisely: {unpinned}; pin them in the "
             "chart's values and create a new version",
         )
-    if inputs.rollback:
-        return _same_images_as_before(inputs, plan, rule)
+    return None
+
+
+def _same_images_as_upstream(inputs: GateInput, plan: Plan, rule: ImagePolicy, now: datetime) -> Verdict:
     upstream = upstream_path(inputs, now)
     if not upstream.names:
         return passed(f"{len(plan.images)} image(s)")
-    rows = passed_environments(inputs, upstream)
-    if not upstream_is_satisfied(rows, upstream):
+    passages = passed_environments(inputs, upstream)
+    if not upstream_is_satisfied(passages, upstream):
         return waiting(
             reasons.UPSTREAM_NOT_PASSED,
             "the release has not passed upstream, so its tested images are not known yet: see gate Order",
         )
+    entry, tested_in = inputs.effective.spec.entry, ", ".join(passages)
     local = entry.images.local if entry and entry.images else ()
-    allowed = _image_identities(image for row in rows.values() for image in row.images) | _image_identities(local)
+    tested = (image for passage in passages.values() for image in passage.images)
+    allowed = _image_identities(tested) | _image_identities(local)
     allowed |= _copies(inputs, plan, allowed)
-    by_tag = _images_where(plan, lambda i: _is_among(i, allowed) and not _is_among(i, allowed, rule))
+    by_tag = _images_where(plan, lambda image: _is_among(image, allowed) and not _is_among(image, allowed, rule))
     if by_tag:
         return waiting(
             reasons.IMAGE_NOT_TESTED_UPSTREAM,
-            f"{', '.join(rows)} used the tag of {by_tag}, because its digest was not known then, so another image may "
-            f"have been tested: promote {inputs.release.metadata.name} to {', '.join(rows)} again",
+            f"{tested_in} used the tag of {by_tag}, because its digest was not known then, so another image may "
+            f"have been tested: promote {inputs.release.metadata.name} to {tested_in} again",
         )
     untested = _images_where(plan, lambda image: not _is_among(image, allowed))
     if untested:
@@ -86,7 +98,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"remove it from the values of {inputs.effective.name}, include it in the release, or ask the platform "
             "team to add it to entry.images.local"
         )
-        return denied(reasons.IMAGE_NOT_TESTED_UPSTREAM, f"not tested in {', '.join(rows)}: {untested}; {advice}")
+        return denied(reasons.IMAGE_NOT_TESTED_UPSTREAM, f"not tested in {tested_in}: {untested}; {advice}")
     return passed(f"{len(plan.images)} image(s), all passed upstream")
 
 

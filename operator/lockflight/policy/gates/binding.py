@@ -21,19 +21,42 @@ from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, 
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/binding.md."""
-    s, application = inputs.snapshot, inputs.release.spec.application
-    target = inputs.environment.target_namespace(application)
+    s, recheck_at = inputs.snapshot, now + RECHECK_INTERVAL
+    target = inputs.environment.target_namespace(inputs.release.spec.application)
     if isinstance(s.plan, PlanProblem) and s.plan.reason in CLUSTER_PROBLEMS:
-        return waiting(s.plan.reason, s.plan.message, now + RECHECK_INTERVAL)
+        return waiting(s.plan.reason, s.plan.message, recheck_at)
     if isinstance(s.plan, PlanProblem) and s.plan.reason == reasons.CLUSTER_NOT_LISTED:
         return denied(s.plan.reason, s.plan.message)
+    closed = _check_namespace(inputs, target, recheck_at) or _check_permissions(inputs, target, recheck_at)
+    if closed is not None:
+        return closed
+    if isinstance(s.plan, PlanProblem):
+        if s.plan.final:
+            return denied(s.plan.reason, s.plan.message)
+        return waiting(s.plan.reason, s.plan.message, recheck_at)
+    if s.plan is None:
+        return waiting(
+            reasons.PLAN_MISSING,
+            "it is not known yet what would be applied: the operator is rendering the charts",
+            recheck_at,
+        )
+    return (
+        _check_deployer(inputs, s.plan, recheck_at)
+        or _check_helm_releases(inputs, s.plan, target, recheck_at)
+        or _check_existing_objects(inputs, target, recheck_at)
+    )
+
+
+def _check_namespace(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
+    """The namespace exists, and its labels name this stack, environment, and tier."""
+    s, application = inputs.snapshot, inputs.release.spec.application
     if s.namespace is None or s.namespace.name != target:
         return waiting(
             reasons.NAMESPACE_MISSING,
             f"namespace {target} does not exist: if the name of application {application} is correct, the platform "
             f"team creates the namespace with the output of lockflight stack init {s.stack}, which needs --application "
             "for each application of the stack",
-            now + RECHECK_INTERVAL,
+            recheck_at,
         )
     if s.namespace.terminating:
         return waiting(
@@ -52,67 +75,74 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"namespace {target} {'; '.join(differences)}: correct spec.target of "
             f"{inputs.environment.metadata.name}, or ask the platform team to correct the labels",
         )
-    if s.deployer_has_access is None:
+    return None
+
+
+def _check_permissions(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
+    if inputs.snapshot.deployer_has_access is None:
         return waiting(
             reasons.CANNOT_EVALUATE,
             f"could not check the permissions of {deployer_user(target)} in {target}",
-            now + RECHECK_INTERVAL,
+            recheck_at,
         )
-    if not s.deployer_has_access:
+    if not inputs.snapshot.deployer_has_access:
         return waiting(
             reasons.DEPLOYER_LACKS_PERMISSIONS,
             f"user {deployer_user(target)} may not install Helm releases in {target}: the platform team adds the "
             "RoleBinding that lockflight stack init STACK prints",
-            now + RECHECK_INTERVAL,
+            recheck_at,
         )
-    if isinstance(s.plan, PlanProblem):
-        if s.plan.final:
-            return denied(s.plan.reason, s.plan.message)
-        return waiting(s.plan.reason, s.plan.message, now + RECHECK_INTERVAL)
-    if s.plan is None:
-        return waiting(
-            reasons.PLAN_MISSING,
-            "it is not known yet what would be applied: the operator is rendering the charts",
-            now + RECHECK_INTERVAL,
-        )
-    if s.tool_problem is not None:
-        return waiting(s.tool_problem.reason, s.tool_problem.message, now + RECHECK_INTERVAL)
-    if canary_problem := _canary_problem(inputs, s.plan):
+    return None
+
+
+def _check_deployer(inputs: GateInput, plan: Plan, recheck_at: datetime) -> Verdict | None:
+    """Helm, Argo CD, or Flux can carry out the plan as it is."""
+    if (problem := inputs.snapshot.tool_problem) is not None:
+        return waiting(problem.reason, problem.message, recheck_at)
+    if canary_problem := _canary_problem(inputs, plan):
         return waiting(reasons.CANARY_UNSUPPORTED, canary_problem)
-    if ignored := _ignored_by_helm_program(inputs, s.plan):
+    if ignored := _ignored_by_helm_program(inputs, plan):
         return waiting(
             reasons.HELM_ENGINE_REQUIRED,
             f"the operator uses the helm program, which cannot follow {join_names(ignored, 5)}: the platform team sets "
             "settings.helmEngine: engine in the operator's chart, with an image that contains helm-engine",
         )
-    unmanaged = _unmanaged_release(s.plan, s.revisions, inputs.release.spec.adopted_helm_releases())
+    return None
+
+
+def _check_helm_releases(inputs: GateInput, plan: Plan, target: str, recheck_at: datetime) -> Verdict | None:
+    """No Helm release that belongs to somebody else is overwritten."""
+    adopted = inputs.release.spec.adopted_helm_releases()
+    unmanaged = _unmanaged_release(plan, inputs.snapshot.revisions, adopted)
     if unmanaged is not None:
         return waiting(
             reasons.UNMANAGED,
             f"Helm release {unmanaged} in {target} was not installed by Lockflight and would be overwritten: adopt it "
             f"with releaseName: {unmanaged} in the component, remove it with helm uninstall {unmanaged} -n "
-            f"{namespace_in(target)}, "
-            "or rename the application or component",
-            now + RECHECK_INTERVAL,
+            f"{namespace_in(target)}, or rename the application or component",
+            recheck_at,
         )
-    claimed_by = next(
-        (row for row in sorted(s.helm_release_owners.items()) if row[0] in inputs.release.spec.adopted_helm_releases()),
-        None,
-    )
-    if claimed_by is not None:
-        return waiting(
-            reasons.CLAIMED_BY_OTHER_APPLICATION,
-            f"Helm release {claimed_by[0]} in {target} belongs to application {claimed_by[1]}: correct releaseName "
-            "in a new version",
-        )
+    for helm_release, owner in sorted(inputs.snapshot.helm_release_owners.items()):
+        if helm_release in adopted:
+            return waiting(
+                reasons.CLAIMED_BY_OTHER_APPLICATION,
+                f"Helm release {helm_release} in {target} belongs to application {owner}: correct releaseName "
+                "in a new version",
+            )
+    return None
+
+
+def _check_existing_objects(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict:
+    """The last check: data is deleted, and objects are replaced, only where the release allows it."""
+    s = inputs.snapshot
     if isinstance(s.removals, PlanProblem):
-        return waiting(s.removals.reason, s.removals.message, now + RECHECK_INTERVAL)
+        return waiting(s.removals.reason, s.removals.message, recheck_at)
     obstacle = describe_obstacle(s.immutable)
     if refusal := describe_refusal(s.removals):
         # Both need another release, so both are said at once.
-        return waiting(reasons.DELETES_DATA, "; ".join(filter(None, (refusal, obstacle))), now + RECHECK_INTERVAL)
+        return waiting(reasons.DELETES_DATA, "; ".join(filter(None, (refusal, obstacle))), recheck_at)
     if obstacle is not None:
-        return waiting(reasons.IMMUTABLE_FIELD, obstacle, now + RECHECK_INTERVAL)
+        return waiting(reasons.IMMUTABLE_FIELD, obstacle, recheck_at)
     bound = f"namespace {target} belongs to environment {inputs.environment.metadata.name} of {s.stack}"
     return passed("; ".join(filter(None, (bound, *describe_outcomes(s.immutable), deleted_data(s.removals)))))
 

@@ -216,18 +216,44 @@ def _approved(
     emergency: EmergencyTerms | None = None,
 ) -> Verdict:
     name, status, plan = change.metadata.name, change.status, inputs.snapshot.plan
+    environment = inputs.effective.name
     if not isinstance(plan, Plan):
         return waiting(reasons.PLAN_MISSING, "there is no plan that people could approve: see gate Binding")
     needs_risk = emergency is None and inputs.snapshot.promotion.spec.action is not Action.REMOVE
     if needs_risk and isinstance(inputs.snapshot.running_footprints, PlanProblem):
         return waiting(reasons.PLAN_MISSING, "it is not known what runs there, so the risk is unknown: see gate Risk")
-    if any(each.environment == inputs.effective.name and each.base is not None for each in status.plans):
+    if any(each.environment == environment and each.base is not None for each in status.plans):
         # An approval that the operator has not seen yet was given for the risk in the status, too.
         change = change.with_fields(status=status.with_fields(observed=observed_approvals(change, now)))
     # Approvals count only if the plan that people saw is what would be applied now.
-    plans, whole_change = {row.environment: row for row in status.plans}, inputs.snapshot.bulk_change or change
+    plans = {each.environment: each for each in status.plans}
+    whole_change = inputs.snapshot.bulk_change or change
     is_whole = status.plan_digest == change_digest(whole_change.status.plans)
-    current = is_whole and _is_current(plans.get(inputs.effective.name), plan, inputs.snapshot)
+    is_current = is_whole and _is_current(plans.get(environment), plan, inputs.snapshot)
+    count = _count_approvals(inputs, change, rule, emergency, status.plan_digest if is_current else None, now)
+    if count.rejected_by:
+        return denied(
+            reasons.CHANGE_REJECTED,
+            f"change {name} was rejected by {count.rejected_by}: create another change that answers the objection",
+        )
+    if not is_current:
+        return _plan_changed(change, count, is_planned=status.plan_digest is not None and environment in plans)
+    if (closed := _lacks_approvals(change, count) or _lacks_approvals_elsewhere(inputs, change)) is not None:
+        return closed
+    until = f", until {local_or_utc(count.until, zone_name(inputs.snapshot.calendar))}" if count.until else ""
+    verdict = passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)
+    return replace(verdict, approvals=count.counted, conditions=count.conditions)
+
+
+def _count_approvals(
+    inputs: GateInput,
+    change: ChangeRequest,
+    rule: NormalChange,
+    emergency: EmergencyTerms | None,
+    plan_digest: str | None,
+    now: datetime,
+) -> Count:
+    """Count against today's risk in this environment, unless the change was used here already."""
     environment = inputs.effective.name
     already_used = environment in used_environments(change)
     risk = effective_risk(change, {} if already_used else {environment: target_risk(inputs).level})
@@ -238,32 +264,38 @@ def _approved(
         inputs.snapshot,
         change,
         emergency.approvals if emergency is not None else normal,
-        status.plan_digest if current else None,
+        plan_digest,
         risk=risk,
-        base=change_base(status.plans, {} if already_used else {environment: running_base(inputs.snapshot)}),
+        base=change_base(change.status.plans, {} if already_used else {environment: running_base(inputs.snapshot)}),
     )
-    count = count_without_ratifiers(change, ballot, inputs.snapshot.rights, now)
-    ignored = f"; not counted: {', '.join(count.ignored)}" if count.ignored else ""
-    if count.rejected_by:
-        return denied(
-            reasons.CHANGE_REJECTED,
-            f"change {name} was rejected by {count.rejected_by}: create another change that answers the objection",
-        )
-    if not current and status.approvals and (status.plan_digest is None or environment not in plans):
+    return count_without_ratifiers(change, ballot, inputs.snapshot.rights, now)
+
+
+def _not_counted(count: Count) -> str:
+    return f"; not counted: {', '.join(count.ignored)}" if count.ignored else ""
+
+
+def _plan_changed(change: ChangeRequest, count: Count, *, is_planned: bool) -> Verdict:
+    name = change.metadata.name
+    if change.status.approvals and not is_planned:
         return waiting(
             reasons.PLAN_CHANGED,
             f"change {name} has no current plan: wait until the operator has planned it again; if the plan is the "
             "same, its approvals still count",
         )
-    if not current:
-        return waiting(
-            reasons.PLAN_CHANGED,
-            f"what would be applied has changed since change {name} was last planned, or its rules have, or a check "
-            f"has failed: wait until the operator has updated its plan, then approve it again{ignored}",
-        )
+    return waiting(
+        reasons.PLAN_CHANGED,
+        f"what would be applied has changed since change {name} was last planned, or its rules have, or a check "
+        f"has failed: wait until the operator has updated its plan, then approve it again{_not_counted(count)}",
+    )
+
+
+def _lacks_approvals(change: ChangeRequest, count: Count) -> Verdict | None:
+    name = change.metadata.name
     if count.expired:
         return denied(
-            reasons.APPROVAL_EXPIRED, f"the approvals of change {name} have expired{ignored}: create another change"
+            reasons.APPROVAL_EXPIRED,
+            f"the approvals of change {name} have expired{_not_counted(count)}: create another change",
         )
     if count.lacks_only_conditions:
         return _condition_unmet(change, count)
@@ -275,18 +307,20 @@ def _approved(
                 WaitingFor(who=role, what=f"{progress} approvals of {name}") for role, progress in count.missing_roles()
             ],
         )
-    bulk = inputs.snapshot.bulk_change is not None
-    not_approved = why_not_approved(whole_change) if bulk or len(change.spec.environments) > 1 else None
-    if not_approved is not None:
-        scope = (
-            f"bulk change {name} is not approved for all its stacks"
-            if bulk
-            else f"change {name} is not approved for all its environments"
-        )
-        return waiting(reasons.APPROVALS_MISSING, f"{scope}: {not_approved}")
-    until = f", until {local_or_utc(count.until, zone_name(inputs.snapshot.calendar))}" if count.until else ""
-    verdict = passed(f"change {name} is approved by {', '.join(count.people)}{until}", retry_at=count.until)
-    return replace(verdict, approvals=count.counted, conditions=count.conditions)
+    return None
+
+
+def _lacks_approvals_elsewhere(inputs: GateInput, change: ChangeRequest) -> Verdict | None:
+    """A change for several stacks or environments is approved for all of them, or for none."""
+    name, bulk_change = change.metadata.name, inputs.snapshot.bulk_change
+    if bulk_change is not None:
+        scope = f"bulk change {name} is not approved for all its stacks"
+    elif len(change.spec.environments) > 1:
+        scope = f"change {name} is not approved for all its environments"
+    else:
+        return None
+    cause = why_not_approved(bulk_change or change)
+    return waiting(reasons.APPROVALS_MISSING, f"{scope}: {cause}") if cause is not None else None
 
 
 def _is_current(approved: ChangePlan | None, plan: Plan, s: Snapshot) -> bool:

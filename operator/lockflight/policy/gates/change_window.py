@@ -1,5 +1,6 @@
 """Gate ChangeWindow: the change may start at this time, according to its schedule and the calendar's change windows."""
 
+from collections.abc import Mapping
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -49,60 +50,67 @@ def _schedule_ended(inputs: GateInput, change: ChangeRequest | None, now: dateti
 def _evaluate(inputs: GateInput, change: ChangeRequest | None, now: datetime) -> Verdict:
     """Without a required change, the windows for standard changes apply."""
     kind = change.spec.type if change else ChangeType.STANDARD
-    windows, schedule = _windows(inputs, kind, now), change.spec.schedule if change else None
-    required = _required(inputs) and (kind is ChangeType.STANDARD or schedule is None)
-    if required and (windows is None or not windows.names):
-        ref = inputs.effective.spec.calendar_ref
-        missing = (
-            f"calendar {ref.name} has none" if ref else f"environment {inputs.effective.name} has no release calendar"
-        )
-        alternative = "" if kind is ChangeType.STANDARD else ", or give the change a schedule"
-        return waiting(
-            reasons.WINDOW_MISSING,
-            f"{inputs.effective.name} requires a change window for type {kind}, but {missing}: add one to "
-            f"spec.changeWindows of the calendar{alternative}",
-        )
-    if change is not None and schedule is not None and now < schedule.start:
-        name, start, end = change.metadata.name, _local_time(inputs, schedule.start), _local_time(inputs, schedule.end)
+    name, schedule = (change.metadata.name, change.spec.schedule) if change else ("", None)
+    windows = _windows(inputs, kind, now)
+    needs_window = _required(inputs) and (kind is ChangeType.STANDARD or schedule is None)
+    if needs_window and (windows is None or not windows.names):
+        return _window_missing(inputs, kind)
+    if schedule is not None and now < schedule.start:
+        start, end = _local_time(inputs, schedule.start), _local_time(inputs, schedule.end)
         message = f"change {name} is scheduled from {start} to {end}"
         return waiting(reasons.SCHEDULE_NOT_STARTED, message, schedule.start)
     closed = _window_closed(inputs, change, windows)
     if closed is not None:
         return closed
-    periods, ends = [], []
-    if change is not None and schedule is not None:
-        periods.append(
-            f"within the schedule of change {change.metadata.name}, until {_local_time(inputs, schedule.end)}"
-        )
-        ends.append(schedule.end)
+    ends: dict[str, datetime] = {}
+    if schedule is not None:
+        ends[f"the schedule of change {name}"] = schedule.end
     if windows is not None and windows.current is not None:
-        periods.append(
-            f"within change window {windows.current.name}, until {_local_time(inputs, windows.current.span.end)}"
-        )
-        ends.append(windows.current.span.end)
-    if not periods:
-        name = change.metadata.name if change else ""
+        ends[f"change window {windows.current.name}"] = windows.current.span.end
+    if not ends:
         return not_applicable(f"change {name} has no schedule, and no change window lists type {kind}")
+    return _check_time_left(inputs, ends, schedule.end if schedule is not None else None, now)
+
+
+def _window_missing(inputs: GateInput, kind: ChangeType) -> Verdict:
+    environment, calendar = inputs.effective.name, inputs.effective.spec.calendar_ref
+    missing = f"calendar {calendar.name} has none" if calendar else f"environment {environment} has no release calendar"
+    alternative = "" if kind is ChangeType.STANDARD else ", or give the change a schedule"
+    return waiting(
+        reasons.WINDOW_MISSING,
+        f"{environment} requires a change window for type {kind}, but {missing}: add one to "
+        f"spec.changeWindows of the calendar{alternative}",
+    )
+
+
+def _check_time_left(
+    inputs: GateInput, ends: Mapping[str, datetime], schedule_end: datetime | None, now: datetime
+) -> Verdict:
+    """Whether the deployment fits into the periods that are open now. ``ends`` has their ends by name."""
+    periods = "; ".join(f"within {period}, until {_local_time(inputs, end)}" for period, end in ends.items())
     takes, further = canary_duration(inputs.snapshot), time_until_last_cluster(inputs.snapshot)
-    latest_start = min(ends) - takes
-    if schedule is not None and further:
+    first_end = min(ends.values())
+    latest_start = first_end - takes
+    if schedule_end is not None and further:
         # A further cluster can wait for another change window, but there is no other schedule.
-        latest_start = min(latest_start, schedule.end - further - takes)
-        if now + further + takes >= schedule.end:
+        latest_start = min(latest_start, schedule_end - further - takes)
+        if now + further + takes >= schedule_end:
             return waiting(
                 reasons.WINDOW_TOO_SHORT,
                 f"its clusters take at least {format_duration(further + takes)} with the pauses between them, but the "
-                f"schedule ends {_local_time(inputs, schedule.end)}: extend the schedule",
-                schedule.end,
+                f"schedule ends {_local_time(inputs, schedule_end)}: extend the schedule",
+                schedule_end,
             )
     if now < latest_start:
-        return passed("; ".join(periods), retry_at=latest_start)
-    is_schedule = schedule is not None and schedule.end == min(ends)
+        return passed(periods, retry_at=latest_start)
+    if schedule_end == first_end:
+        period, advice = "schedule", "extend the schedule"
+    else:
+        period, advice = "change window", "it waits for another one"
     return waiting(
         reasons.WINDOW_TOO_SHORT,
-        f"its canary takes {format_duration(takes)}, but the {'schedule' if is_schedule else 'change window'} ends "
-        f"{_local_time(inputs, min(ends))}: {'extend the schedule' if is_schedule else 'it waits for another one'}",
-        min(ends),
+        f"its canary takes {format_duration(takes)}, but the {period} ends {_local_time(inputs, first_end)}: {advice}",
+        first_end,
     )
 
 

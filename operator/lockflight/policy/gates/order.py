@@ -1,11 +1,12 @@
 """Gate Order: this release, with the same digest, was verified and signed off upstream."""
 
+from collections.abc import Collection
 from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Outcome
-from lockflight.policy.changes.hotfix import hotfix_status, shorter_path
+from lockflight.policy.changes.hotfix import HotfixStatus, hotfix_status, shorter_path
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
@@ -25,37 +26,44 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"{name} shows why",
         )
     if inputs.rollback:
-        row = find_passage(inputs.snapshot, environment)
-        if row is not None and row.verified_at is not None:
+        passage = find_passage(inputs.snapshot, environment)
+        if passage is not None and passage.verified_at is not None:
             return passed(f"{name} was verified in {environment} before")
         return denied(reasons.NEVER_VERIFIED_IN_ENVIRONMENT, _never_verified(inputs))
-    required, status, path = (
-        upstream_path(inputs, now),
-        hotfix_status(inputs.snapshot, now),
-        shorter_path(inputs.snapshot, now),
-    )
-    skipped = (
-        f"; skipped {', '.join(required.skipped)} as a hotfix: {status.reason}" if status and required.skipped else ""
-    )
-    until = status.until if status is not None and path is not None else None
+    return _check_upstream(inputs, now)
+
+
+def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
+    required = upstream_path(inputs, now)
+    hotfix = hotfix_status(inputs.snapshot, now)
+    shortcut = shorter_path(inputs.snapshot, now)
+    skipped = ""
+    if hotfix is not None and required.skipped:
+        skipped = f"; skipped {', '.join(required.skipped)} as a hotfix: {hotfix.reason}"
+    until = hotfix.until if hotfix is not None and shortcut is not None else None
     if not required.names:
-        return passed(f"{environment} has no upstream environment{skipped}", reasons.NO_UPSTREAM, until)
-    if status is None:
-        results = {upstream: check_environment(inputs, upstream) for upstream in required.names}
+        return passed(f"{inputs.effective.name} has no upstream environment{skipped}", reasons.NO_UPSTREAM, until)
+    if hotfix is None:
+        verdicts = {upstream: check_environment(inputs, upstream) for upstream in required.names}
     else:
         # A hotfix may have skipped tiers on its way here. It may do so only while an approved change confirms it.
-        exempt_tiers = frozenset(Tier) - frozenset(path.tiers) if path is not None else frozenset()
-        results = {upstream: check_whole_path(inputs, upstream, exempt_tiers) for upstream in required.names}
-    closed = [verdict for verdict in results.values() if not verdict.open]
-    one_is_enough = required.any_of_them
-    if not closed or (one_is_enough and len(closed) < len(results)):
-        passed_names = ", ".join(upstream_name for upstream_name, verdict in results.items() if verdict.open)
-        return passed(f"{name} passed {passed_names}{skipped}", retry_at=until)
+        exempt_tiers = frozenset(Tier) - frozenset(shortcut.tiers) if shortcut is not None else frozenset()
+        verdicts = {upstream: check_whole_path(inputs, upstream, exempt_tiers) for upstream in required.names}
+    passed_names = [upstream for upstream, verdict in verdicts.items() if verdict.open]
+    has_passed_all = len(passed_names) == len(verdicts)
+    if has_passed_all or (required.any_of_them and passed_names):
+        return passed(f"{inputs.release.metadata.name} passed {', '.join(passed_names)}{skipped}", retry_at=until)
+    return _not_passed(verdicts.values(), hotfix, one_is_enough=required.any_of_them)
+
+
+def _not_passed(verdicts: Collection[Verdict], hotfix: HotfixStatus | None, *, one_is_enough: bool) -> Verdict:
+    """Denied if no way through the upstream environments is left."""
+    closed = [verdict for verdict in verdicts if not verdict.open]
     final = [verdict for verdict in closed if verdict.outcome is Outcome.DENIED]
     message = "; ".join(verdict.message for verdict in closed)
-    if status is not None and not status.counts:
-        message += f" (not exempt as a hotfix: {status.reason})"
-    if final and (not one_is_enough or len(final) == len(results)):
+    if hotfix is not None and not hotfix.counts:
+        message += f" (not exempt as a hotfix: {hotfix.reason})"
+    if final and (not one_is_enough or len(final) == len(verdicts)):
         return denied(final[0].reason, message)
     return waiting(next(verdict for verdict in closed if verdict not in final).reason, message)
 

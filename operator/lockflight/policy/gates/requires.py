@@ -33,20 +33,24 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     ]
     if inputs.rollback:
         # A rollback is urgent, so mismatches are only reported.
-        warning = "; ".join(verdict.message for verdict in problems)
-        return passed(
-            warning or "the required applications run here", reasons.REQUIREMENT_IGNORED if warning else reasons.PASSED
-        )
+        if warning := "; ".join(verdict.message for verdict in problems):
+            return passed(warning, reasons.REQUIREMENT_IGNORED)
+        return passed("the required applications run here", reasons.PASSED)
     if problems:
         return next((v for v in problems if v.reason != reasons.CANNOT_EVALUATE), problems[0])
-    return _untested_combination(inputs) or passed(
-        "; ".join(
-            f"{n.release.metadata.name} runs here and is verified"
-            for n in neighbors.values()
-            if n.release is not None and required_version(inputs.release, n.application) is not None
-        )
-        or f"the applications here that require {application} accept version {inputs.release.spec.version}"
-    )
+    return _untested_combination(inputs) or passed(_describe_met_requirements(inputs))
+
+
+def _describe_met_requirements(inputs: GateInput) -> str:
+    release = inputs.release
+    met = [
+        f"{neighbor.release.metadata.name} runs here and is verified"
+        for neighbor in inputs.snapshot.related_applications.values()
+        if neighbor.release is not None and required_version(release, neighbor.application) is not None
+    ]
+    if met:
+        return "; ".join(met)
+    return f"the applications here that require {release.spec.application} accept version {release.spec.version}"
 
 
 def _unmet_requirement(inputs: GateInput, n: RelatedApplication, now: datetime) -> Verdict | None:

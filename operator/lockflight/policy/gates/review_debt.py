@@ -1,9 +1,12 @@
 """Gate ReviewDebt: no debt of an earlier emergency, and no review of an unauthorized change, is overdue here."""
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import WaitingFor
 from lockflight.policy.changes.emergency import (
     acceptance,
@@ -27,21 +30,29 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     other_changes = [
         c for c in inputs.snapshot.changes_with_debts if change is None or c.metadata.uid != change.metadata.uid
     ]
-    overdue = [(c.metadata.name, row) for c in other_changes for row in overdue_debts(c, now)]
-    if overdue:
-        names = tuple(dict.fromkeys(name for name, _ in overdue))
-        owed = "; ".join(
-            f"change {name} still owes {', '.join(describe_debt(row, now) for owner, row in overdue if owner == name)}"
-            for name in names
-        )
-        reviewers = [WaitingFor(who="reviewers", what=f"settle the debts of {name}") for name in names]
-        accepted = acceptance(row for name, row in overdue if name == names[0])
-        namespace = next(c.metadata.namespace for c in other_changes if c.metadata.name == names[0])
-        purpose = "to accept what cannot be made up for" if accepted else "to review it"
-        message = (
-            f"{owed}: status.debts of the change says what is missing; {purpose}, run "
-            f"{review_command(namespace, names[0])}{accepted}"
-        )
-        return waiting(reasons.DEBT_OVERDUE, message, waiting_for=reviewers)
+    if any(overdue_debts(each, now) for each in other_changes):
+        return _overdue(other_changes, now)
     times = [due_at for c in other_changes if (due_at := next_due_date(c, now)) is not None]
     return passed("no reviews or other debts are overdue", retry_at=min(times, default=None))
+
+
+def _overdue(changes: Sequence[ChangeRequest], now: datetime) -> Verdict:
+    """Lists all overdue debts, and names the command for the first change that has some."""
+    overdue: dict[str, list[Debt]] = {}
+    for change in changes:
+        for debt in overdue_debts(change, now):
+            overdue.setdefault(change.metadata.name, []).append(debt)
+    owed = "; ".join(
+        f"change {name} still owes {', '.join(describe_debt(debt, now) for debt in debts)}"
+        for name, debts in overdue.items()
+    )
+    reviewers = [WaitingFor(who="reviewers", what=f"settle the debts of {name}") for name in overdue]
+    first = next(iter(overdue))
+    accepted = acceptance(overdue[first])
+    namespace = next(change.metadata.namespace for change in changes if change.metadata.name == first)
+    purpose = "to accept what cannot be made up for" if accepted else "to review it"
+    message = (
+        f"{owed}: status.debts of the change says what is missing; {purpose}, run "
+        f"{review_command(namespace, first)}{accepted}"
+    )
+    return waiting(reasons.DEBT_OVERDUE, message, waiting_for=reviewers)

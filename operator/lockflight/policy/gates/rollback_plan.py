@@ -1,9 +1,10 @@
 """Gate RollbackPlan: the change says how to roll back, and this is possible."""
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from lockflight.api import reasons
-from lockflight.api.changerequest import Strategy
+from lockflight.api.changerequest import RollbackPlan, Strategy
 from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
@@ -33,9 +34,13 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(reasons.NO_ROLLBACK_PLAN, f"{field} is missing: describe how to roll back")
     if not isinstance(inputs.snapshot.plan, Plan):
         return waiting(reasons.PLAN_MISSING, "it is not known yet what would be applied: see gate Binding")
+    return _check_strategy(inputs, plan, field, inputs.snapshot.plan.irreversible)
+
+
+def _check_strategy(inputs: GateInput, plan: RollbackPlan, field: str, irreversible: Sequence[str]) -> Verdict:
+    """Whether the strategy can take back this deployment. ``field`` names the rollback plan in messages."""
     way = way_back(TargetHistory.of(inputs.snapshot), undoing={inputs.snapshot.promotion.metadata.uid})
     first = not any(way.revisions.values())
-    irreversible = inputs.snapshot.plan.irreversible
     match plan.strategy:
         case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if irreversible:
             return waiting(

@@ -3,8 +3,9 @@
 With spec.soakMetrics, it was healthy for that long, too.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
+from itertools import chain
 
 from lockflight.api import reasons
 from lockflight.api.analysis import Analysis, AnalysisState
@@ -26,24 +27,38 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     upstream = upstream_path(inputs, now)
     if not required or not upstream.names:
         return not_applicable("this environment requires no soak time")
-    rows = passed_environments(inputs, upstream)
-    results = {name: _soaked_and_healthy(inputs, name, rows, required, now) for name in upstream.names}
-    closed = [verdict for verdict in results.values() if not verdict.open]
-    if not closed or (upstream.any_of_them and len(closed) < len(results)):
-        return passed("; ".join(verdict.message for verdict in results.values() if verdict.open))
-    times = [verdict.retry_at for verdict in closed if verdict.retry_at is not None]
-    message = "; ".join(verdict.message for verdict in closed)
-    found = {verdict.reason for verdict in closed}
-    if reasons.UNHEALTHY_UPSTREAM in found and (len(found) == 1 or not upstream.any_of_them):
+    passages = passed_environments(inputs, upstream)
+    verdicts = {name: _soaked_and_healthy(inputs, name, passages, required, now) for name in upstream.names}
+    closed = [verdict for verdict in verdicts.values() if not verdict.open]
+    if not closed or (upstream.any_of_them and len(closed) < len(verdicts)):
+        return passed("; ".join(verdict.message for verdict in verdicts.values() if verdict.open))
+    return _waiting_for_any(closed) if upstream.any_of_them else _waiting_for_all(closed)
+
+
+def _waiting_for_any(closed: Sequence[Verdict]) -> Verdict:
+    """One environment is enough, so the gate may open with the first of them."""
+    message, found = "; ".join(verdict.message for verdict in closed), {verdict.reason for verdict in closed}
+    if found == {reasons.UNHEALTHY_UPSTREAM}:
         return waiting(reasons.UNHEALTHY_UPSTREAM, message)
-    if reasons.SOAK_NOT_MEASURED in found and (reasons.NOT_RUNNING_UPSTREAM not in found or upstream.any_of_them):
+    if reasons.SOAK_NOT_MEASURED in found:
         return waiting(reasons.SOAK_NOT_MEASURED, message)
-    if upstream.any_of_them:
-        return waiting(reasons.SOAKING if times else reasons.NOT_RUNNING_UPSTREAM, message, min(times, default=None))
-    interrupted = len(times) < len(closed)
-    return waiting(
-        reasons.NOT_RUNNING_UPSTREAM if interrupted else reasons.SOAKING, message, None if interrupted else max(times)
-    )
+    ends = [verdict.retry_at for verdict in closed if verdict.retry_at is not None]
+    if not ends:
+        return waiting(reasons.NOT_RUNNING_UPSTREAM, message)
+    return waiting(reasons.SOAKING, message, min(ends))
+
+
+def _waiting_for_all(closed: Sequence[Verdict]) -> Verdict:
+    """Every environment is needed, so the worst of them gives the reason."""
+    message, found = "; ".join(verdict.message for verdict in closed), {verdict.reason for verdict in closed}
+    if reasons.UNHEALTHY_UPSTREAM in found:
+        return waiting(reasons.UNHEALTHY_UPSTREAM, message)
+    if reasons.SOAK_NOT_MEASURED in found and reasons.NOT_RUNNING_UPSTREAM not in found:
+        return waiting(reasons.SOAK_NOT_MEASURED, message)
+    ends = [verdict.retry_at for verdict in closed if verdict.retry_at is not None]
+    if len(ends) < len(closed):
+        return waiting(reasons.NOT_RUNNING_UPSTREAM, message)
+    return waiting(reasons.SOAKING, message, max(ends))
 
 
 def _soaked_and_healthy(
@@ -56,7 +71,7 @@ def _soaked_and_healthy(
     deployments = _deployments(inputs, passage)
     analyses = {check: deciding_analyses(check, deployments) for check in checks}
     again = f"lockflight -n {inputs.snapshot.stack} promote {inputs.release.metadata.name} --env {name}"
-    if failed := [each for found in analyses.values() for each in found if each.state is AnalysisState.FAILED]:
+    if failed := [each for each in chain(*analyses.values()) if each.state is AnalysisState.FAILED]:
         return waiting(
             reasons.UNHEALTHY_UPSTREAM,
             f"it was unhealthy in {name} ({describe_analysis(failed[0])}): promote another version, or soak it again "
@@ -68,11 +83,10 @@ def _soaked_and_healthy(
     since, too_short = passage.running_since, f"has not been healthy for {format_duration(required)} in {name}"
     if since is None:
         return waiting(reasons.NOT_RUNNING_UPSTREAM, f"{too_short}, and no longer runs there: promote it there again")
-    current = [each for found in unfinished.values() for each in found if each.started_at >= since]
+    current = [each for each in chain(*unfinished.values()) if each.started_at >= since]
     ends = [since + time_to_measure(check.rule, check.count) for check in unfinished]
     end = max(*ends, *map(expected_end, current), soaked.retry_at or since)
-    blind = next((each for each in current if each.blind_since or each.state is AnalysisState.INCONCLUSIVE), None)
-    note = f"; time without a value does not count: {blind.name}: {_why_unmeasured(blind)}" if blind else ""
+    note = _note_on_missing_values(current)
     if end > now:
         return waiting(reasons.SOAKING, (too_short if soaked.open else soaked.message) + note, end)
     if inputs.snapshot.assumes_healthy_soak:
@@ -81,6 +95,13 @@ def _soaked_and_healthy(
     if not deployments:
         note = f", because the promotion that had them was deleted: soak it again with {again}"
     return waiting(reasons.SOAK_NOT_MEASURED, f"measurements of {names} in {name} are still missing{note}")
+
+
+def _note_on_missing_values(analyses: Iterable[Analysis]) -> str:
+    for analysis in analyses:
+        if analysis.blind_since or analysis.state is AnalysisState.INCONCLUSIVE:
+            return f"; time without a value does not count: {analysis.name}: {_why_unmeasured(analysis)}"
+    return ""
 
 
 def _why_unmeasured(analysis: Analysis) -> str:

@@ -132,18 +132,31 @@ def _pod_problem(pod: Manifest, events: Sequence[Manifest]) -> Iterator[PodProbl
         return
     stated = pod_problems([pod], [name])
     yield from stated
-    containers = (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ()))
-    has_started = any(set(each.get("state") or ()) - {"waiting"} or each.get("lastState") for each in containers)
-    # The conditions say whether it is still unscheduled, and a container only starts when its volumes are mounted.
-    said = (event for event in _about(pod, "Pod", events) if event.get("reason") != "FailedScheduling")
-    event = _latest(each for each in said if not has_started or each.get("reason") in _ABOUT_CONTAINERS)
-    running = [each for each in containers if "running" in (each.get("state") or {}) and not each.get("ready")]
+    init_containers = status.get("initContainerStatuses") or ()
+    containers = (*init_containers, *(status.get("containerStatuses") or ()))
+    has_started = any(map(_has_started, containers))
+    event = _latest_valid_event(pod, events, has_started=has_started)
+    running = next(filter(_runs_without_being_ready, containers), None)
     if event is not None and (has_started or not stated):
         yield _said(name, STARTING if event.get("reason") == "Unhealthy" else "event", event)
-    elif running and not stated:
-        is_init = running[0] in (status.get("initContainerStatuses") or ())
+    elif running is not None and not stated:
+        is_init = running in init_containers
         what = "init container {} has not finished" if is_init else "container {} runs, but is not ready"
-        yield PodProblem(name, STARTING, what.format(running[0].get("name")))
+        yield PodProblem(name, STARTING, what.format(running.get("name")))
+
+
+def _has_started(container: Manifest) -> bool:
+    return bool(set(container.get("state") or ()) - {"waiting"} or container.get("lastState"))
+
+
+def _runs_without_being_ready(container: Manifest) -> bool:
+    return "running" in (container.get("state") or {}) and not container.get("ready")
+
+
+def _latest_valid_event(pod: Manifest, events: Sequence[Manifest], *, has_started: bool) -> Manifest | None:
+    """The conditions say whether it is still unscheduled, and a container only starts when its volumes are mounted."""
+    said = (event for event in _about(pod, "Pod", events) if event.get("reason") != "FailedScheduling")
+    return _latest(event for event in said if not has_started or event.get("reason") in _ABOUT_CONTAINERS)
 
 
 def _current(pods: Sequence[Manifest], workload: Manifest | None) -> list[Manifest]:

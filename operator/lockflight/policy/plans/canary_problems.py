@@ -55,12 +55,18 @@ def dropped_analyses(running: Sequence[Footprint], plan: Plan, spec: Environment
         if new is None:
             if name in workloads and (old.has_analysis or old.has_steps):
                 yield f"{old.name} is removed, but its workload stays"
-        elif new.skips_analysis:
-            yield f"{new.name} sets skipAnalysis"
-        elif old.has_analysis and not new.has_analysis:
-            yield f"{new.name} has no analysis that can fail anymore"
-        elif old.has_steps and not new.has_steps:
-            yield f"{new.name} has no steps anymore"
+        elif (loss := _lost_protection(old, new)) is not None:
+            yield f"{new.name} {loss}"
+
+
+def _lost_protection(old: PlannedCanary, new: PlannedCanary) -> str | None:
+    if new.skips_analysis:
+        return "sets skipAnalysis"
+    if old.has_analysis and not new.has_analysis:
+        return "has no analysis that can fail anymore"
+    if old.has_steps and not new.has_steps:
+        return "has no steps anymore"
+    return None
 
 
 def _workload_name(canary: PlannedCanary) -> str:

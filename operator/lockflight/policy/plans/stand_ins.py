@@ -195,33 +195,33 @@ def find_unapproved_difference(
 def _differs(planned: Any, real: Any, stand_ins: StandIns, path: str) -> str | None:
     """The path of the first field that differs, or None."""
     if isinstance(planned, Mapping) and isinstance(real, Mapping):
-        if len(planned) != len(real):
-            return path
-        free = ("data", "stringData") if planned.get("kind") == "Secret" and not path else ()
-        for key, member in planned.items():
-            name = str(restore_secrets(key, stand_ins))
-            if name not in real:
-                return f"{path}.{key}"
-            if key in free and isinstance(member, Mapping) and isinstance(real[name], Mapping):
-                member_path = f".{key}" if member.keys() != real[name].keys() else None
-            elif path.endswith(".annotations") and key.startswith(CHECKSUM):
-                member_path = None
-            else:
-                member_path = _differs(member, real[name], stand_ins, f"{path}.{key}")
-            if member_path is not None:
-                return member_path
-        return None
+        return _member_differs(planned, real, stand_ins, path)
     if isinstance(planned, list) and isinstance(real, list) and len(planned) == len(real):
-        rows = enumerate(zip(planned, real, strict=True))
-        return next(
-            (
-                differing_path
-                for n, (a, b) in rows
-                if (differing_path := _differs(a, b, stand_ins, f"{path}[{n}]")) is not None
-            ),
-            None,
-        )
+        for index, (planned_item, real_item) in enumerate(zip(planned, real, strict=True)):
+            if (item_path := _differs(planned_item, real_item, stand_ins, f"{path}[{index}]")) is not None:
+                return item_path
+        return None
     return None if _same(planned, real, stand_ins) else path
+
+
+def _member_differs(planned: Mapping[Any, Any], real: Mapping[Any, Any], stand_ins: StandIns, path: str) -> str | None:
+    """Of a Secret's data, only the keys are compared. Checksums in annotations may differ."""
+    if len(planned) != len(real):
+        return path
+    free = ("data", "stringData") if planned.get("kind") == "Secret" and not path else ()
+    for key, member in planned.items():
+        name = str(restore_secrets(key, stand_ins))
+        if name not in real:
+            return f"{path}.{key}"
+        if key in free and isinstance(member, Mapping) and isinstance(real[name], Mapping):
+            member_path = f".{key}" if member.keys() != real[name].keys() else None
+        elif path.endswith(".annotations") and key.startswith(CHECKSUM):
+            member_path = None
+        else:
+            member_path = _differs(member, real[name], stand_ins, f"{path}.{key}")
+        if member_path is not None:
+            return member_path
+    return None
 
 
 def _same(planned: Any, real: Any, stand_ins: StandIns) -> bool:

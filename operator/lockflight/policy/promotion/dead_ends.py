@@ -9,7 +9,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, Require
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Passage, Release, ReleaseType
 from lockflight.policy.changes.automatic import higher_version, is_retried, was_deployed_to
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.environments.settings import hold_in_force
@@ -62,24 +62,19 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
     if name not in way.environments:
         message = f"environment {name} does not exist: the stack has {', '.join(sorted(way.environments)) or 'none'}"
         return DeadEnd(name, reasons.ENVIRONMENT_MISSING, message)
-    own = [
-        each
-        for each in way.promotions
-        if (each.spec.release_ref.name, each.spec.environment_ref.name) == (release.metadata.name, name)
-    ]
+    own = _promotions_into(way, name)
     if open_ := [each for each in own if not (each.status.phase and each.status.phase.final)]:
         needs_upstream = all(map(_waits_for_upstream, open_)) and not _may_skip_environments(way)
         return _upstream(way, name, now, visited) if needs_upstream else None
-    rows = (row for row in release.status.environments if row.name == name)
-    passage = next(rows, None) if was_deployed_to(release, name, way.uids) else None
-    if passage is not None and passage.signed:
-        return None
+    passage = _passage_through(way, name)
     again = f"lockflight -n {way.stack} promote {release.metadata.name} --env {name}"
-    if passage is not None and (cause := passage.withdrawn or passage.unhealthy):
-        message = f"its result in {name} no longer counts ({cause}): when that is settled, run {again}"
-        return DeadEnd(name, reasons.UPSTREAM_RESULT_WITHDRAWN, message)
-    deployments = (each for each in own if each.spec.action is Action.DEPLOY)
-    last = max(deployments, key=lambda each: each.metadata.creation_timestamp or now, default=None)
+    if passage is not None:
+        if passage.signed:
+            return None
+        if cause := passage.withdrawn or passage.unhealthy:
+            message = f"its result in {name} no longer counts ({cause}): when that is settled, run {again}"
+            return DeadEnd(name, reasons.UPSTREAM_RESULT_WITHDRAWN, message)
+    last = _last_deployment(own, now)
     if last is not None and last.status.phase is Phase.SUCCEEDED:
         # The release's status is about to say so.
         return None
@@ -90,7 +85,23 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
             message = f"it was promoted to {name} before, and did not pass: to try again, run {again}"
             return DeadEnd(name, reasons.NOT_AUTOMATIC, message)
     found = (_refused(way, name, now), _upstream(way, name, now, visited), _not_automatic(way, name, again))
-    return _first_final([each for each in found if each is not None])
+    return _first_final(list(filter(None, found)))
+
+
+def _promotions_into(way: Way, environment: str) -> list[Promotion]:
+    wanted = (way.release.metadata.name, environment)
+    return [each for each in way.promotions if (each.spec.release_ref.name, each.spec.environment_ref.name) == wanted]
+
+
+def _passage_through(way: Way, environment: str) -> Passage | None:
+    if not was_deployed_to(way.release, environment, way.uids):
+        return None
+    return next((each for each in way.release.status.environments if each.name == environment), None)
+
+
+def _last_deployment(promotions: Sequence[Promotion], now: datetime) -> Promotion | None:
+    deployments = (each for each in promotions if each.spec.action is Action.DEPLOY)
+    return max(deployments, key=lambda each: each.metadata.creation_timestamp or now, default=None)
 
 
 def _ended(way: Way, promotion: Promotion) -> DeadEnd:

@@ -111,12 +111,10 @@ def _pattern_misfit(s: Snapshot, change: ChangeRequest, now: datetime) -> Verdic
     if release is None or effective is None or standard is None or control is None or control.standard is None:
         return None
     # Another promotion may go first, after which the pattern fits.
-    others = (p for p in TargetPromotions.of(s.other_promotions).open if p.status.phase not in _AT_REST)
-    is_next = _is_target_known(s) and all(p.spec.release_ref.name == release.metadata.name for p in others)
+    is_next = _is_next_in_line(s, release.metadata.name)
     after = release.spec.version
     before = running_version(s.revisions if is_next else ()) or after
-    targets = s.environment.status.targets if s.environment is not None else ()
-    runs = bool(s.revisions) or any(each.application == release.spec.application for each in targets)
+    runs = _runs_there(s, release.spec.application)
     step = VersionChange("", before, after, version_step(before, after))
     target = PatternTarget(
         effective.name,
@@ -130,6 +128,16 @@ def _pattern_misfit(s: Snapshot, change: ChangeRequest, now: datetime) -> Verdic
     if not verdict.open:
         return verdict
     return _exceeded_by_plan(change) if is_next else None
+
+
+def _is_next_in_line(s: Snapshot, release: str) -> bool:
+    others = (p for p in TargetPromotions.of(s.other_promotions).open if p.status.phase not in _AT_REST)
+    return _is_target_known(s) and all(p.spec.release_ref.name == release for p in others)
+
+
+def _runs_there(s: Snapshot, application: str) -> bool:
+    targets = s.environment.status.targets if s.environment is not None else ()
+    return bool(s.revisions) or any(each.application == application for each in targets)
 
 
 def _exceeded_by_plan(change: ChangeRequest) -> Verdict | None:

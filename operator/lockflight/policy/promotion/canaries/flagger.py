@@ -74,10 +74,7 @@ def _progress(
     if phase == "WaitingPromotion":
         return replace(_position(canary), state=CanaryState.WAITING, message=_gate(canary, _BEFORE_PROMOTION))
     if phase in _BUSY:
-        failed_checks = f"failed checks: {status['failedChecks']}" if status.get("failedChecks") else ""
-        is_gated = phase == "Progressing" and bool(flagger_weights(canary) and flagger_webhooks(canary, _BEFORE_STEP))
-        message = "; ".join(filter(None, (failed_checks, _gate(canary, _BEFORE_STEP) if is_gated else "")))
-        return replace(_position(canary), message=message, is_gated=is_gated)
+        return _progress_while_busy(canary, status)
     is_new = not is_copied or status.get("lastAppliedSpec") != status.get("lastPromotedSpec")
     if phase == "Failed" and is_new and failures_since and is_after(promoted.get("lastUpdateTime"), failures_since):
         return Progress(CanaryState.ABORTED, str(promoted.get("message") or "its analysis failed"))
@@ -92,6 +89,14 @@ def _progress(
         return Progress(CanaryState.PENDING, "spec.suspend keeps Flagger from starting")
     again = "; it does not repeat a failed analysis until the pod template changes" if phase == "Failed" else ""
     return Progress(CanaryState.PENDING, f"Flagger has not started yet{again}")
+
+
+def _progress_while_busy(canary: Manifest, status: Manifest) -> Progress:
+    failed_checks = f"failed checks: {status['failedChecks']}" if status.get("failedChecks") else ""
+    is_progressing = status.get("phase") == "Progressing"
+    is_gated = is_progressing and bool(flagger_weights(canary) and flagger_webhooks(canary, _BEFORE_STEP))
+    message = "; ".join(filter(None, (failed_checks, _gate(canary, _BEFORE_STEP) if is_gated else "")))
+    return replace(_position(canary), message=message, is_gated=is_gated)
 
 
 def _promoted_condition(canary: Manifest) -> Manifest:
