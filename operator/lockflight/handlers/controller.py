@@ -333,22 +333,30 @@ async def _reconcile_object(deps: Deps, obj: AnyObject) -> datetime | None:
             return await release.reconcile(deps, obj)
         case Environment():
             return await environments_reconcile.reconcile(deps, obj)
-        case FreezeWindow():
-            return await rules.reconcile_freeze(deps, obj)
+        case FreezeWindow() | ReleaseCalendar() | StandardChange() | Delegation():
+            return await _reconcile_rule(deps, obj)
         case AuditRecord():
             return None
-        case ReleaseCalendar():
-            return await rules.reconcile_calendar(deps, obj)
-        case StandardChange():
-            return await rules.reconcile_standard_change(deps, obj)
-        case Delegation():
-            return await rules.reconcile_delegation(deps, obj)
         case Cluster():
             return await cluster.reconcile(deps, obj)
         case ChangeSystem():
             return await change_system.reconcile(deps, obj)
         case Notifier():
             return await notifier_channel.reconcile(deps, obj)
+
+
+async def _reconcile_rule(
+    deps: Deps, rule: FreezeWindow | ReleaseCalendar | StandardChange | Delegation
+) -> datetime | None:
+    match rule:
+        case FreezeWindow():
+            return await rules.reconcile_freeze(deps, rule)
+        case ReleaseCalendar():
+            return await rules.reconcile_calendar(deps, rule)
+        case StandardChange():
+            return await rules.reconcile_standard_change(deps, rule)
+        case Delegation():
+            return await rules.reconcile_delegation(deps, rule)
 
 
 async def _guard_from_pruning(deps: Deps, key: Key) -> None:

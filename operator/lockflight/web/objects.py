@@ -218,30 +218,40 @@ def _is_older(version: str, than: str) -> bool:
 
 def overview(kind: Kind, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
     """The object without what only its own page shows: finished objects are many, and their details are large."""
-    meta = {key: value for key, value in manifest["metadata"].items() if key != "managedFields"}
+    meta = _without(manifest["metadata"], ("managedFields",))
     spec, status = manifest.get("spec") or {}, manifest.get("status") or {}
     if kind is BY_NAME["Release"]:
-        spec = {key: value for key, value in spec.items() if key not in _RELEASE_DETAILS}
-        # Only a release that runs somewhere can be ready for the next environment.
-        passages = [
-            {**row, "images": [], "beside": []} for row in status.get("environments", ()) if status.get("inUse")
-        ]
-        status = {
-            key: status[key] for key in ("conditions", "digest", "trains", "obstacles", "earlierHold") if key in status
-        }
-        status |= {"environments": passages} if passages else {}
+        spec, status = _without(spec, _RELEASE_DETAILS), _outline_of_release(status)
     elif kind is BY_NAME["Promotion"] and status.get("phase") in _FINAL_PHASES:
-        failed = [
-            {**row, "log": "", "analysis": None}
-            for row in status.get("verification") or ()
-            if row.get("state") == "Failed"
-        ]
-        outlines = [{key: row[key] for key in _COMPONENT_OUTLINE if key in row} for row in status.get("components", ())]
-        status = {key: value for key, value in status.items() if key not in _PROMOTION_DETAILS}
-        status |= {"components": outlines} if outlines else {}
-        status |= {"verification": failed} if failed else {}
-        status |= {"watch": {**status["watch"], "analyses": []}} if "watch" in status else {}
+        status = _outline_of_promotion(status)
     elif kind is BY_NAME["ChangeRequest"] and status.get("phase") in _ENDED_PHASES:
-        status = {key: value for key, value in status.items() if key not in ("plans", "findings")}
+        status = _without(status, ("plans", "findings"))
     origin = {"restored": manifest["restored"]} if manifest.get("restored") else {}
     return {"metadata": meta, "spec": spec, "status": status, **origin}
+
+
+def _outline_of_release(status: Mapping[str, Any]) -> dict[str, Any]:
+    outline = _only(status, ("conditions", "digest", "trains", "obstacles", "earlierHold"))
+    # Only a release that runs somewhere can be ready for the next environment.
+    if status.get("inUse") and status.get("environments"):
+        outline["environments"] = [{**passage, "images": [], "beside": []} for passage in status["environments"]]
+    return outline
+
+
+def _outline_of_promotion(status: Mapping[str, Any]) -> dict[str, Any]:
+    outline = _without(status, _PROMOTION_DETAILS)
+    if components := status.get("components"):
+        outline["components"] = [_only(component, _COMPONENT_OUTLINE) for component in components]
+    if failed := [check for check in status.get("verification") or () if check.get("state") == "Failed"]:
+        outline["verification"] = [{**check, "log": "", "analysis": None} for check in failed]
+    if "watch" in outline:
+        outline["watch"] = {**outline["watch"], "analyses": []}
+    return outline
+
+
+def _only(fields: Mapping[str, Any], keys: Iterable[str]) -> dict[str, Any]:
+    return {key: fields[key] for key in keys if key in fields}
+
+
+def _without(fields: Mapping[str, Any], keys: Collection[str]) -> dict[str, Any]:
+    return {key: value for key, value in fields.items() if key not in keys}

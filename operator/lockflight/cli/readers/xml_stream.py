@@ -89,20 +89,25 @@ def parse(chunks: Iterable[str], handler_for: Callable[[str], _H]) -> _H:
     parser.StartDoctypeDeclHandler = doctype
     parser.EntityDeclHandler = _refuse
     parser.CommentHandler = comment
-    size = 0
     try:
-        for data in _without_controls(chunks):
-            parser.Parse(data)
-            size += len(data)
-            if size - parser.CurrentByteIndex > MAX_TAG_BYTES:
-                msg = f"a tag in it has more than {MAX_TAG_BYTES} bytes: generate it with shorter messages"
-                raise ReportError(msg)
-        parser.Parse(b"", True)  # noqa: FBT003
+        _feed(parser, chunks)
     except expat.ExpatError as error:
         cause = "; it is truncated, so the run may have been aborted" if handlers and error.code in _TRUNCATED else ""
         msg = f"it is not valid XML: {error}{cause}"
         raise ReportError(msg) from error
     return handlers[0]
+
+
+def _feed(parser: expat.XMLParserType, chunks: Iterable[str]) -> None:
+    """Parse the whole document. Raises ReportError before one tag fills the memory, and ExpatError."""
+    size = 0
+    for data in _without_controls(chunks):
+        parser.Parse(data)
+        size += len(data)
+        if size - parser.CurrentByteIndex > MAX_TAG_BYTES:
+            msg = f"a tag in it has more than {MAX_TAG_BYTES} bytes: generate it with shorter messages"
+            raise ReportError(msg)
+    parser.Parse(b"", True)  # noqa: FBT003
 
 
 def _refuse(*_: object) -> NoReturn:

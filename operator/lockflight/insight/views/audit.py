@@ -453,6 +453,14 @@ def _what(record: AuditRecord) -> str:
         case AuditAction.EVIDENCE_FAILED:
             results = (f"{each.get('type')} {each.get('replacedBy', 'Failed')}" for each in facts.get("failures") or ())
             return f"{facts.get('release')}: {', '.join(dict.fromkeys(results))}"
+        case _:
+            return _what_was_decided(record)
+
+
+def _what_was_decided(record: AuditRecord) -> str:
+    """Of a person's entry. Empty for a record without a role or a comment."""
+    facts = record.spec.facts
+    match record.spec.action:
         case AuditAction.RELEASE_REJECTED:
             return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:
@@ -470,7 +478,13 @@ def basis(applied: AuditRecord, ratifications: Ratifications | None = None) -> I
     """What a deployment rested on: plan, approvals, evidence, gates, and rules."""
     facts = applied.spec.facts
     yield f"plan {facts.get('planDigest')}, release {facts.get('releaseDigest')}"
-    change, ratifications = facts.get("change") or {}, ratifications or Ratifications([applied])
+    yield from _basis_in_decisions(applied, ratifications or Ratifications([applied]))
+    yield from _basis_in_checks(facts)
+
+
+def _basis_in_decisions(applied: AuditRecord, ratifications: Ratifications) -> Iterator[str]:
+    facts = applied.spec.facts
+    change = facts.get("change") or {}
     for index, entry in enumerate(change.get("approvals") or ()):
         word = ratifications.word(str(change.get("uid")), entry, index, str(entry.get("decision")))
         groups = f" [{', '.join(entry['groups'])}]" if entry.get("groups") else ""
@@ -480,6 +494,9 @@ def basis(applied: AuditRecord, ratifications: Ratifications | None = None) -> I
         yield f"approvals that counted: {', '.join(map(describe_approval, counted))}"
     for each in (facts.get("authorization") or {}).get("conditions") or ():
         yield f"condition of {each['by']} ({each['role']}): {each['text']}; confirmed by {each.get('confirmedBy')}"
+
+
+def _basis_in_checks(facts: Mapping[str, Any]) -> Iterator[str]:
     for item in facts.get("evidence") or ():
         yield f"evidence {item.get('type')}: {item.get('result')} {item.get('url', '')}".rstrip()
     for item in facts.get("attested") or ():

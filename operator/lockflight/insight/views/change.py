@@ -7,6 +7,7 @@ from itertools import groupby
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
+from lockflight.api.common import Schema
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftStatus
@@ -524,58 +525,67 @@ def _dump_changes(plan: ChangePlan | None) -> Mapping[str, object]:
 
 
 def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
-    change = change_diff.change
+    change, release = change_diff.change, change_diff.release
+    spec, status = change.spec, change.status
     return {
         "change": change.metadata.name,
-        "type": change.spec.type.value,
-        "phase": change.status.phase.value if change.status.phase else None,
+        "type": spec.type.value,
+        "phase": status.phase.value if status.phase else None,
         "generation": change.metadata.generation,
-        "planDigest": change.status.plan_digest,
+        "planDigest": status.plan_digest,
         "creator": change.metadata.creator,
-        "requestedBy": change.spec.requested_by,
+        "requestedBy": spec.requested_by,
         "release": {
-            "name": change.spec.release,
-            "digest": change_diff.release.status.digest if change_diff.release else None,
-            "source": change_diff.release.spec.source.dump()
-            if change_diff.release and change_diff.release.spec.source
-            else None,
-            "evidence": [e.dump() for e in change_diff.release.spec.evidence] if change_diff.release else [],
-            "attested": [e.dump() for e in change_diff.release.status.evidence] if change_diff.release else [],
-            "replacedFailures": [each.dump() for each in change_diff.change.status.replaced_failures],
+            "name": spec.release,
+            "digest": release.status.digest if release else None,
+            "source": _dump_one(release.spec.source) if release else None,
+            "evidence": _dump_all(release.spec.evidence) if release else [],
+            "attested": _dump_all(release.status.evidence) if release else [],
+            "replacedFailures": _dump_all(status.replaced_failures),
             "countedEvidence": dict(change_diff.counted_evidence),
         },
-        "releases": [row.dump() for row in change.spec.releases or ()],
+        "releases": _dump_all(spec.releases),
         **dump_series(change_diff.measured),
-        "mayReplace": list(change_diff.release.spec.replace or ()) if change_diff.release else [],
-        "activity": change.spec.activity.dump() if change.spec.activity else None,
-        "risk": change.status.risk.dump() if change.status.risk else None,
-        "assessment": change.spec.risk.assessment if change.spec.risk else None,
-        "rollbackPlan": change.spec.rollback_plan.dump() if change.spec.rollback_plan else None,
-        "externalRefs": [ref.dump() for ref in change.spec.external_refs],
-        "changeSystem": change.status.change_system.dump() if change.status.change_system else None,
-        "schedule": change.spec.schedule.dump() if change.spec.schedule else None,
-        "environments": [
-            {
-                "name": row.name,
-                "planDigest": row.digest,
-                "summary": row.summary,
-                **_dump_changes(row.changes),
-                "immutable": [change.dump() for change in row.changes.immutable] if row.changes else [],
-                "removals": [each.dump() for each in (row.changes and row.changes.removals) or ()],
-                "running": row.running.dump() if row.running else None,
-                "drift": [drift.dump() for drift in row.drift],
-                "runningPlan": row.running_plan.dump() if row.running_plan else None,
-                "planned": row.planned.dump() if row.planned else None,
-            }
-            for row in change_diff.environments
-        ],
-        "covers": [each.dump() for each in change.status.covers],
-        "obstacles": [gate.dump() for gate in change.status.obstacles],
-        "findings": [finding.dump() for finding in change.status.findings],
+        "mayReplace": list(release.spec.replace or ()) if release else [],
+        "activity": _dump_one(spec.activity),
+        "risk": _dump_one(status.risk),
+        "assessment": spec.risk.assessment if spec.risk else None,
+        "rollbackPlan": _dump_one(spec.rollback_plan),
+        "externalRefs": _dump_all(spec.external_refs),
+        "changeSystem": _dump_one(status.change_system),
+        "schedule": _dump_one(spec.schedule),
+        "environments": [_dump_environment(each) for each in change_diff.environments],
+        "covers": _dump_all(status.covers),
+        "obstacles": _dump_all(status.obstacles),
+        "findings": _dump_all(status.findings),
         "history": dump_history(change),
-        "train": change.status.train.dump() if change.status.train else None,
-        "approvals": [a.dump() for a in change.status.approvals],
+        "train": _dump_one(status.train),
+        "approvals": _dump_all(status.approvals),
     }
+
+
+def _dump_environment(environment: EnvironmentDiff) -> Mapping[str, object]:
+    changes = environment.changes
+    return {
+        "name": environment.name,
+        "planDigest": environment.digest,
+        "summary": environment.summary,
+        **_dump_changes(changes),
+        "immutable": _dump_all(changes.immutable) if changes else [],
+        "removals": _dump_all(changes.removals) if changes else [],
+        "running": _dump_one(environment.running),
+        "drift": _dump_all(environment.drift),
+        "runningPlan": _dump_one(environment.running_plan),
+        "planned": _dump_one(environment.planned),
+    }
+
+
+def _dump_one(model: Schema | None) -> object:
+    return model.dump() if model is not None else None
+
+
+def _dump_all(models: Iterable[Schema] | None) -> list[object]:
+    return [model.dump() for model in models or ()]
 
 
 def subject(change: ChangeRequest) -> str:

@@ -164,29 +164,36 @@ def _combine(
     rows = {cluster: a for cluster, a in needed.items() if isinstance(a, Assessment)}
     if len(rows) < len(needed) or not rows:
         return next(a for a in (needed or found).values() if isinstance(a, PlanProblem))
-    digests = {
-        c: recorded[c].plan_digest if c in recorded else rows[c].plan.digest
-        for c in found
-        if c in recorded or c in rows
-    }
-    bases = {c: a.base if isinstance(a, Assessment) else running_digest(()) for c, a in found.items()}
-    bases |= {c: running_digest(each.revisions) for c, each in recorded.items()}
+    known = {c: a.plan.digest for c, a in rows.items()} | {c: each.plan_digest for c, each in recorded.items()}
+    digests = {cluster: known[cluster] for cluster in found if cluster in known}
     first = next(iter(rows.values()))
-    summaries = dict.fromkeys(a.summary for a in rows.values())
-    clusters = {text: ", ".join(c for c, a in rows.items() if a.summary == text) for text in summaries}
-    parts = [f"in {names}: {text}" for text, names in clusters.items()]
-    summary = "; ".join([*parts, *(f"{c} does not answer, and already runs the release" for c in recorded)])
     return replace(
         first,
         plan=replace(first.plan, digest=common_digest(digests)),
         risk=max((a.risk for a in rows.values()), key=lambda risk: risk.level.rank),
-        base=common_digest(bases),
-        summary=summary if len(summary) <= _SUMMARY else summary[: _SUMMARY - 1] + "…",
+        base=_common_base(found, recorded),
+        summary=_summary_by_cluster(rows, recorded),
         first=not recorded and all(a.first for a in rows.values()),
         by_cluster=rows,
         immutable=tuple(dict.fromkeys(change for a in rows.values() for change in a.immutable))[:MAX_REPLACED],
         removals=worst_first(removal for a in rows.values() for removal in a.removals),
     )
+
+
+def _common_base(found: Mapping[str, Assessment | PlanProblem], recorded: Mapping[str, RecordedDeployment]) -> str:
+    """The digest of what runs in all clusters."""
+    bases = {c: a.base if isinstance(a, Assessment) else running_digest(()) for c, a in found.items()}
+    return common_digest(bases | {cluster: running_digest(each.revisions) for cluster, each in recorded.items()})
+
+
+def _summary_by_cluster(assessments: Mapping[str, Assessment], unreachable: Collection[str]) -> str:
+    clusters: dict[str, list[str]] = {}
+    for cluster, assessment in assessments.items():
+        clusters.setdefault(assessment.summary, []).append(cluster)
+    parts = [f"in {', '.join(names)}: {text}" for text, names in clusters.items()]
+    parts += [f"{cluster} does not answer, and already runs the release" for cluster in unreachable]
+    summary = "; ".join(parts)
+    return summary if len(summary) <= _SUMMARY else summary[: _SUMMARY - 1] + "…"
 
 
 async def _assess_target(

@@ -4,7 +4,7 @@ Cached reads are good enough to show status and to wait. Before anything irrever
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from lockflight.api import reasons
@@ -389,6 +389,20 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
     if namespace is None or namespace.terminating or namespace.labels.get(STACK_LABEL) != stack:
         # The namespace does not belong to this stack, so nothing in it is read. Gate Binding reports it.
         return Gathered(snapshot)
+    return await _read_bound_target(deps, snapshot, release, environment, effective, read_again=read_again)
+
+
+async def _read_bound_target(
+    deps: Deps,
+    snapshot: Snapshot,
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    *,
+    read_again: bool,
+) -> Gathered:
+    """The snapshot with what runs in a namespace that belongs to the stack, and with the plan for it."""
+    stack, target = snapshot.stack, environment.target_namespace(release.spec.application)
     may, revisions, plan, admission, related, ladder = await asyncio.gather(
         _deployer_may(deps, target),
         _read_revisions(deps, release, environment.metadata.name, target, fresh=read_again),
@@ -428,13 +442,21 @@ async def _read_target(deps: Deps, snapshot: Snapshot, *, read_again: bool) -> G
         return Gathered(replace(snapshot, plan=plan))
     data_labels = await read_data_classes(deps, target, plan.plan, fresh=read_again)
     if snapshot.promotion.status.execution is None:
-        immutable = await find_immutable_changes(
-            deps, release, plan, revisions, fresh=read_again, rollback=_is_rollback(snapshot.promotion)
-        )
-        snapshot = replace(snapshot, immutable=immutable, tool_problem=await find_tool_problem(deps, snapshot, plan))
-        removals = await find_removals(deps, release, plan, revisions, snapshot.promotion.spec.action, fresh=read_again)
-        snapshot = replace(snapshot, removals=removals)
+        snapshot = await _with_obstacles(deps, snapshot, release, plan, revisions, fresh=read_again)
     return Gathered(replace(snapshot, plan=plan.plan, data_labels=data_labels), plan)
+
+
+async def _with_obstacles(
+    deps: Deps, snapshot: Snapshot, release: Release, plan: Planned, revisions: Sequence[Revision], *, fresh: bool
+) -> Snapshot:
+    """The snapshot with what may keep the plan from starting: immutable fields, the tool, and deleted data."""
+    promotion = snapshot.promotion
+    immutable = await find_immutable_changes(
+        deps, release, plan, revisions, fresh=fresh, rollback=_is_rollback(promotion)
+    )
+    tool_problem = await find_tool_problem(deps, snapshot, plan)
+    removals = await find_removals(deps, release, plan, revisions, promotion.spec.action, fresh=fresh)
+    return replace(snapshot, immutable=immutable, tool_problem=tool_problem, removals=removals)
 
 
 async def _compare_with_live(

@@ -77,20 +77,14 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
     stack, name = promotion.metadata.namespace, promotion.spec.environment_ref.name
     bulk_candidates = [change for change in objects.changes if change.spec.releases is not None]
     bulk_change = bulk_candidates[0] if bulk_candidates and len(objects.changes) == 1 else None
-    changes_by_promotion, other_promotions = (
-        {"Release": promotion.spec.release_ref.name, "Environment": name},
-        context.store.others_into_target(promotion),
-    )
+    other_promotions = context.store.others_into_target(promotion)
+    production = [each for each in objects.environments if each.spec.tier is Tier.PRODUCTION]
     standard = standard_change_of(context, objects.changes[0]) if len(objects.changes) == 1 else None
     snapshot = Snapshot(
         stack=stack,
         rights=Rights(persons=context.options.persons),
         helm_program=context.options.helm_program,
-        unreadable={
-            kind: problem
-            for kind, of in changes_by_promotion.items()
-            if (problem := context.store.unreadable_objects.get(Key(kind, stack, of))) is not None
-        },
+        unreadable=_unreadable_references(context.store, promotion),
         promotion=promotion,
         release=release,
         changes=tuple(
@@ -102,38 +96,51 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         standard_uses=untracked_uses_of(context, standard) if standard else (),
         rejected_changes=_rejected_changes(context, promotion, objects.changes[0]) if standard else (),
         orphaned_promotions=orphaned_promotions(context, stack, promotion.spec.environment_ref.name),
-        # A bulk change is approved in its own namespace, so only delegations from there count.
-        delegations=tuple(
-            d
-            for d in objects.delegations
-            if bulk_change is None or d.metadata.namespace == bulk_change.metadata.namespace
-        ),
+        delegations=_delegations_that_count(objects, bulk_change),
         other_promotions=other_promotions,
         environment_changes=_changes_of_promotions(context, (promotion, *other_promotions.open)),
         changes_with_debts=changes_with_debts(
             context.store, stack, name, release.spec.application if release else None
         ),
         hotfix_changes=objects.hotfix_changes if bulk_change is None else (),
-        production_environments=frozenset(
-            e.metadata.name for e in objects.environments if e.spec.tier is Tier.PRODUCTION
-        ),
-        running_in_clusters=frozenset(
-            row.digest
-            for e in objects.environments
-            if e.clusters and e.spec.tier is Tier.PRODUCTION
-            for row in e.status.targets
-            if row.verified_at is not None
-        ),
+        production_environments=frozenset(each.metadata.name for each in production),
+        running_in_clusters=_verified_in_clusters(production),
         upstream_uids={e.metadata.name: e.metadata.uid for e in objects.environments},
         upstream_promotions=context.store.by_index(
             Promotion, Index.PROMOTIONS_OF_RELEASE, stack, promotion.spec.release_ref.name
         ),
         releases_by_name=context.store.siblings(stack, release.spec.application) if release is not None else {},
     )
-    by_name = {e.metadata.name: e for e in objects.environments}
-    environment = by_name.get(name)
-    if environment is None:
-        return snapshot
+    environment = {each.metadata.name: each for each in objects.environments}.get(name)
+    return snapshot if environment is None else _with_environment(context, objects, snapshot, environment)
+
+
+def _unreadable_references(store: Store, promotion: Promotion) -> dict[str, str]:
+    """By kind: why the promotion's Release or Environment cannot be read."""
+    names = {"Release": promotion.spec.release_ref.name, "Environment": promotion.spec.environment_ref.name}
+    return {
+        kind: problem
+        for kind, name in names.items()
+        if (problem := store.unreadable_objects.get(Key(kind, promotion.metadata.namespace, name))) is not None
+    }
+
+
+def _delegations_that_count(objects: Objects, bulk_change: ChangeRequest | None) -> tuple[Delegation, ...]:
+    """A bulk change is approved in its own namespace, so only delegations from there count."""
+    if bulk_change is None:
+        return tuple(objects.delegations)
+    return tuple(each for each in objects.delegations if each.metadata.namespace == bulk_change.metadata.namespace)
+
+
+def _verified_in_clusters(environments: Iterable[Environment]) -> frozenset[str]:
+    """The digests of the releases that run, verified, in a cluster that one of the environments lists."""
+    targets = (target for each in environments if each.clusters for target in each.status.targets)
+    return frozenset(target.digest for target in targets if target.verified_at is not None)
+
+
+def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot, environment: Environment) -> Snapshot:
+    """The snapshot with the environment's rules, and with what those refer to."""
+    stack, release = snapshot.stack, objects.release
     effective = apply_baseline(context, environment, objects.baselines, objects.environments)
     system = next(iter(change_systems_of(context, [effective]).values()), None)
     snapshot = replace(snapshot, calendar=calendar_of(context, stack, effective), change_system=system)

@@ -88,17 +88,14 @@ async def _find_taken(
     name, namespace, own = component.helm_release, namespace_in(run.namespace), own_helm_releases(run)
     deployer = run.effective.spec.deployer if run.effective is not None else None
     helm_checks_owners = isinstance(action, HelmJob) and tool_in(deployer, cluster_of(run.namespace)) is None
-    running = await _versions(run, (each for each in component.in_effect if each.status is HelmStatus.DEPLOYED))
     # A rollback also gets back what was taken from the revision that still counts as deployed.
-    new = [obj for key, obj in objects.items() if key not in running or (isinstance(action, Rollback) and own[1:])]
+    new = await _new_objects(run, component, objects, also_running=isinstance(action, Rollback) and len(own) > 1)
     if helm_checks_owners and not run.revisions:
-        new = [obj for obj in new if _may_be_left_behind(obj)]
+        new = list(filter(_may_be_left_behind, new))
     found = await _readable(run, [ref_of(obj, run.namespace) for obj in new], run.deps.target.metadata)
     owners = {ref: owner for ref, live in found.items() if (owner := owner_of(live, namespace))}
-    others = set(owners.values()).difference(own)
-    installed = {each.helm_release for each in await run.deps.helm.revisions(run.namespace, None)} if others else ()
-    releases = run.deps.store.siblings(run.promotion.metadata.namespace, run.application).values() if others else ()
-    former = {each for release in releases for each in release.spec.helm_releases() if each not in installed}
+    has_other_owners = not set(owners.values()).issubset(own)
+    installed, former = await _installed_and_former(run) if has_other_owners else ((), ())
     taken = {}
     for ref, owner in owners.items():
         live = found[ref]
@@ -111,6 +108,20 @@ async def _find_taken(
             )
             return HelmResult(HelmOutcome.FAILED, message, summary=message)
     return taken
+
+
+async def _new_objects(
+    run: Run, component: Component, objects: Mapping[Identity, Manifest], *, also_running: bool
+) -> list[Manifest]:
+    running = await _versions(run, (each for each in component.in_effect if each.status is HelmStatus.DEPLOYED))
+    return [obj for key, obj in objects.items() if also_running or key not in running]
+
+
+async def _installed_and_former(run: Run) -> tuple[Collection[str], Collection[str]]:
+    """The Helm releases in the namespace, and those of the application's releases that are not installed."""
+    installed = {each.helm_release for each in await run.deps.helm.revisions(run.namespace, None)}
+    releases = run.deps.store.siblings(run.promotion.metadata.namespace, run.application).values()
+    return installed, {each for release in releases for each in release.spec.helm_releases()} - installed
 
 
 def _may_be_left_behind(obj: Manifest) -> bool:

@@ -189,8 +189,13 @@ async def _replace(run: Run, helm_release: str, obj: Manifest, objects: Objects,
         # Hooks may need it, and the chart may look up its passwords there. Workloads wait for the hooks.
         await create_successor(run, obj, may_exist=refusal is None)
     elif obj.get("kind") == "StatefulSet":
-        for pod in pods_in_the_way(obj, (await target.live(run.namespace, (), pods=True)).pods):
-            await _delete(run, {**pod, "apiVersion": "v1", "kind": "Pod"}, deadline, orphan=False)
+        await _delete_pods_in_the_way(run, obj, deadline)
+
+
+async def _delete_pods_in_the_way(run: Run, stateful_set: Manifest, deadline: datetime) -> None:
+    live = await run.deps.target.live(run.namespace, (), pods=True)
+    for pod in pods_in_the_way(stateful_set, live.pods):
+        await _delete(run, {**pod, "apiVersion": "v1", "kind": "Pod"}, deadline, orphan=False)
 
 
 async def _record(run: Run, helm_release: str, replaced: Sequence[str]) -> None:

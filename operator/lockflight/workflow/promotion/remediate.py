@@ -71,53 +71,72 @@ async def remediate(run: Run, failure: Failure | None) -> None:
         failure = Failure(_namespace_deleted_message(run), failure.aborted, "The target namespace was deleted")
     if is_bound:
         run.revisions = await run.history()
-    execution = run.status.execution
-    remediation = execution.remediation if execution else None
+    remediation = run.status.execution.remediation if run.status.execution else None
     if remediation is None:
-        way = way_back(run.target_history, undoing={run.promotion.metadata.uid})
-        remediation = "Hold"
-        if is_bound and not _gives_way(run, failure):
-            components = await _with_donors(run, way)
-            remediation = _choose_remediation(run, way, components)
-            if remediation == "Rollback":
-                run.status = run.status.with_fields(components=components)
-        is_about_others = run.release is not None and way.irreversible != run.release.metadata.name
-        if remediation == "Hold" and way.obstacle and is_about_others and run.promotion.spec.action is Action.DEPLOY:
-            no_way = f"there is no way back to what was last verified: {way.obstacle}"
-            failure = replace(failure, message=f"{failure.message}; {no_way}")
-        await _write_intent(run, failure, remediation)
-    if not is_bound and remediation in _HELM_REMEDIATIONS:
-        # Another process had begun to back out, and it is unknown how far it got.
-        remediation = "Hold"
+        remediation, failure = await _decide_and_record(run, failure, is_bound=is_bound)
+    if not is_bound:
+        # If another process had begun to back out, it is unknown how far it got.
+        remediation = "Hold" if remediation in _HELM_REMEDIATIONS else remediation
+        await _finish_remediation(run, failure, remediation, [], deleted=deleted, kept=describe_kept([]))
+        return
     if remediation in _HELM_REMEDIATIONS:
         entry = rollback_entry(run.promotion, remediation, failure.message)
         await run.deps.audit.seal(run.promotion.metadata.namespace, entry)
-    problems: list[str] = []
     kept: list[str] = []
-    if is_bound:
-        if remediation == "Rollback":
-            await canaries.begin_to_stop(run)
-        async with run.slot():
-            problems = await _remediate_components(run, remediation, kept)
-        if remediation == "Hold" or problems:
-            problems += await _halt_tools(run, remediation)
-        if remediation == "Rollback" and not problems:
-            problems = await canaries.settle(run, Goal.RETURN)
-        elif remediation == "Hold" or problems:
-            problems += await canaries.settle(run, Goal.STOP)
-        problems += await _settle_objects(run, kept, is_back=remediation in _HELM_REMEDIATIONS and not problems)
-    if problems:
-        namespace = await run.deps.target.namespace(run.namespace)
-        deleted = namespace is None or namespace.terminating
-        problems = [_namespace_deleted_message(run)] if deleted else problems
-    if is_bound and not deleted and remediation != "None":
-        left = await _read_what_is_left(run)
-        run.status = run.status.with_fields(left=left or None)
-        has_failed_to_return = bool(problems) or run.promotion.spec.action is Action.ROLLBACK
-        problems += await _describe_what_is_left(run, left, in_any_case=has_failed_to_return)
-        if remediation == "Hold" and (leftovers := await find_leftovers(run)):
-            problems.append(f"still there from an earlier release: {join_names(leftovers, 6)}")
+    problems = await _carry_out(run, remediation, kept)
+    if problems and await _is_namespace_deleted(run):
+        deleted, problems = True, [_namespace_deleted_message(run)]
+    elif remediation != "None":
+        problems += await _note_what_is_left(run, remediation, has_problems=bool(problems))
     await _finish_remediation(run, failure, remediation, problems, deleted=deleted, kept=describe_kept(kept))
+
+
+async def _decide_and_record(run: Run, failure: Failure, *, is_bound: bool) -> tuple[Remediation, Failure]:
+    """Choose the remediation, and write that intent. The failure that is returned says if there is no way back."""
+    way = way_back(run.target_history, undoing={run.promotion.metadata.uid})
+    remediation: Remediation = "Hold"
+    if is_bound and not _gives_way(run, failure):
+        components = await _with_donors(run, way)
+        remediation = _choose_remediation(run, way, components)
+        if remediation == "Rollback":
+            run.status = run.status.with_fields(components=components)
+    is_about_others = run.release is not None and way.irreversible != run.release.metadata.name
+    if remediation == "Hold" and way.obstacle and is_about_others and run.promotion.spec.action is Action.DEPLOY:
+        no_way = f"there is no way back to what was last verified: {way.obstacle}"
+        failure = replace(failure, message=f"{failure.message}; {no_way}")
+    await _write_intent(run, failure, remediation)
+    return remediation, failure
+
+
+async def _carry_out(run: Run, remediation: Remediation, kept: list[str]) -> list[str]:
+    """Change the target namespace. Returns the problems, and adds the objects that keep their data to ``kept``."""
+    if remediation == "Rollback":
+        await canaries.begin_to_stop(run)
+    async with run.slot():
+        problems = await _remediate_components(run, remediation, kept)
+    if remediation == "Hold" or problems:
+        problems += await _halt_tools(run, remediation)
+        problems += await canaries.settle(run, Goal.STOP)
+    elif remediation == "Rollback":
+        problems = await canaries.settle(run, Goal.RETURN)
+    problems += await _settle_objects(run, kept, is_back=remediation in _HELM_REMEDIATIONS and not problems)
+    return problems
+
+
+async def _is_namespace_deleted(run: Run) -> bool:
+    namespace = await run.deps.target.namespace(run.namespace)
+    return namespace is None or namespace.terminating
+
+
+async def _note_what_is_left(run: Run, remediation: Remediation, *, has_problems: bool) -> list[str]:
+    """Put what runs now into the status. Returns what people have to know about it."""
+    left = await _read_what_is_left(run)
+    run.status = run.status.with_fields(left=left or None)
+    has_failed_to_return = has_problems or run.promotion.spec.action is Action.ROLLBACK
+    notes = [*await _describe_what_is_left(run, left, in_any_case=has_failed_to_return)]
+    if remediation == "Hold" and (leftovers := await find_leftovers(run)):
+        notes.append(f"still there from an earlier release: {join_names(leftovers, 6)}")
+    return notes
 
 
 async def _with_donors(run: Run, way: WayBack) -> tuple[ComponentStatus, ...]:
@@ -298,6 +317,11 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
         return f"{row.helm_release} has no verified revision to roll back to and is left as it is"
     if row.previous_revision == 0 and (reason := await why_not_uninstall(run, revisions)):
         return reason
+    return await _undo_component(run, row, kept)
+
+
+async def _undo_component(run: Run, row: ComponentStatus, kept: list[str]) -> str | None:
+    """Roll it back, or uninstall it if it has no earlier revision. Returns the problem, or None."""
     clock = run.deps.clock
     await run.fence()
     started_at = clock.now()
