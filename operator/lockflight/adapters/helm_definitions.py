@@ -5,13 +5,14 @@ import io
 import re
 import tarfile
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Any, Final
+from typing import Final
 
 from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.api_resources import ApiResource, ApiResources
 from lockflight.adapters.helm_program import discover
+from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import HELM, ref_of
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.cluster_scoped import defined_apis
@@ -19,8 +20,6 @@ from lockflight.policy.plans.definitions import is_definition, with_digest_label
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
 from lockflight.policy.terms.plan import deployer_user
 from lockflight.ports.errors import GoneError, RefusedError
-
-Manifest = Mapping[str, Any]
 
 _CHART: Final = r"[^/]+(?:/charts/[^/]+)*"
 _DEFINITION_FILE: Final = re.compile(rf"{_CHART}/crds/.+\.(?i:ya?ml|json)")

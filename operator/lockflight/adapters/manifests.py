@@ -5,9 +5,9 @@ from contextlib import suppress
 from typing import Any
 
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
-from lockflight.api.common import API_VERSION, GROUP, VERSION
+from lockflight.api.common import API_VERSION, GROUP, VERSION, Manifest
 from lockflight.api.kinds import BY_NAME
-from lockflight.policy.backup.format import Manifest, Serialized
+from lockflight.policy.backup.format import Serialized
 from lockflight.ports.errors import GoneError
 
 

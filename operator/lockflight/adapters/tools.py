@@ -14,12 +14,13 @@ from lockflight.adapters.helm_definitions import Definitions, definitions_in
 from lockflight.adapters.registry_client import RegistryClient
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import TARGET_LABEL, DeployerType
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.terms.plan import PlanProblem, pin_user
 from lockflight.policy.tools import argocd, flux
 from lockflight.policy.tools.artifact import Artifact
-from lockflight.policy.tools.objects import Manifest, Patch, Site, ToolKind, ToolObjects, at
+from lockflight.policy.tools.objects import Patch, Site, ToolKind, ToolObjects, at
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.ports.operator import Clock

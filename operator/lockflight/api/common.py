@@ -1,7 +1,7 @@
 """Shared by all kinds: the base model, scalar types with their schema, metadata and references."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from functools import cached_property, lru_cache
@@ -13,6 +13,9 @@ from pydantic.config import JsonDict
 
 from lockflight.api import legacy
 from lockflight.api.schema import MOST_VALUES_LEVELS, is_nested_deeper
+
+Manifest = Mapping[str, Any]
+"""A Kubernetes object, or a part of one, as JSON. Only for reading."""
 
 GROUP = "lockflight.dev"
 VERSION = "v1alpha1"

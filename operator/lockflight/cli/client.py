@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from kubernetes.client import ApiClient, Configuration
 
 Manifest = dict[str, Any]
+"""Unlike ``api.common.Manifest``, it may be edited."""
 MERGE, JSON_PATCH = "application/merge-patch+json", "application/json-patch+json"
 
 PAGE = 500

@@ -12,7 +12,7 @@ from typing import Any, Final
 import click
 from pydantic import ValidationError
 
-from lockflight.api.common import GROUP, STACK_LABEL
+from lockflight.api.common import GROUP, STACK_LABEL, Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME
@@ -21,7 +21,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.assets import asset
 from lockflight.cli.app import App
 from lockflight.cli.objects import first_problem, list_all
-from lockflight.cli.rights import RBAC, Manifest, subjects_with_right
+from lockflight.cli.rights import RBAC, subjects_with_right
 from lockflight.cli.stack import render_stack
 from lockflight.insight.process.conflicts import Finding, Holder
 from lockflight.insight.process.rules import RULE_MODELS, Rule, RuleKey, key_of, name_of

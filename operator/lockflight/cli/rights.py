@@ -2,11 +2,10 @@
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
 
 import click
 
-from lockflight.api.common import CANARY, GROUP
+from lockflight.api.common import CANARY, GROUP, Manifest
 from lockflight.api.kinds import ENVIRONMENT, FREEZE_WINDOW
 from lockflight.api.promotion import WaitingFor
 from lockflight.cli import output
@@ -14,8 +13,6 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, UnreachableError
 from lockflight.cli.options import root_option
 from lockflight.insight.roles import required_roles
-
-Manifest = Mapping[str, Any]
 
 DECIDING = ("approve", "sign-off", "review", "submit", "waive", "relay", "deputize")
 """Verbs on approvalroles/<role>."""

@@ -5,12 +5,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api import legacy, reasons
 from lockflight.api.changerequest import Approval, ChangePhase, ChangeRequest
 from lockflight.api.cluster import Cluster
-from lockflight.api.common import STATIC_SUFFIX, Tier
+from lockflight.api.common import STATIC_SUFFIX, Manifest, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME, AnyObject
@@ -27,8 +27,6 @@ from lockflight.policy.plans.values import ValuesSourceError, parse_values
 from lockflight.policy.terms.former_digests import stored_in_change
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.versions import parse_chart_version
-
-Manifest = Mapping[str, Any]
 
 _CHART_LABEL: Final = "helm.sh/chart"
 _MAX_VALUES_FILE: Final = 1_048_576

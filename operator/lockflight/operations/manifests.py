@@ -14,6 +14,7 @@ from lockflight.api.common import (
 from lockflight.api.kinds import DELEGATION, LIVING, RELEASE, AnyObject, Kind
 
 Manifest = dict[str, Any]
+"""Unlike ``api.common.Manifest``, it may be edited."""
 
 SIGNED: Final = LIVING
 """Kinds with annotations for creator and editors."""

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
-from lockflight.policy.backup.format import Manifest
+from lockflight.api.common import Manifest
 
 
 class Manifests(Protocol):

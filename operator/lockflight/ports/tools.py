@@ -4,9 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NoReturn, Protocol
 
+from lockflight.api.common import Manifest
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem
 from lockflight.policy.tools.artifact import Artifact
-from lockflight.policy.tools.objects import Manifest, Patch, Site, ToolObjects
+from lockflight.policy.tools.objects import Patch, Site, ToolObjects
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import RefusedError
 

@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.cli.adoption.origin import (
     Folder,
     GitPath,
@@ -20,7 +21,7 @@ from lockflight.cli.adoption.origin import (
 )
 from lockflight.cli.releasespec import values_from
 from lockflight.insight.deployers.objects import IN_CLUSTER
-from lockflight.policy.tools.objects import Manifest, at
+from lockflight.policy.tools.objects import at
 
 _LOSSES: Final = {
     "spec.ignoreDifferences": "copy it to the new Application, and list the fields in drift.ignore of the Environment",

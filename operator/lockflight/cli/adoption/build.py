@@ -13,6 +13,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import IO, Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.cli.adoption.origin import Folder, GitPath, Parameter, Part, ValuesFile
 from lockflight.cli.adoption.texts import substitute, with_parameter
 from lockflight.cli.commands import CliError
@@ -28,7 +29,7 @@ from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.manifests import objects_in
 from lockflight.policy.plans.yaml import YamlError, read_documents
-from lockflight.policy.tools.objects import Manifest, annotation, at
+from lockflight.policy.tools.objects import annotation, at
 
 _SECONDS: Final = 300
 _SUBSTITUTE: Final = "kustomize.toolkit.fluxcd.io/substitute"

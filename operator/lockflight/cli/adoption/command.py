@@ -14,7 +14,7 @@ from urllib.parse import quote
 import click
 from pydantic import ValidationError
 
-from lockflight.api.common import API_VERSION, Tier
+from lockflight.api.common import API_VERSION, Manifest, Tier
 from lockflight.api.deployer import Deployer, DeployerType
 from lockflight.api.environment import Environment
 from lockflight.api.release import Release
@@ -39,7 +39,7 @@ from lockflight.cli.stack_values import default_values, starter
 from lockflight.cli.yaml_output import dump_documents
 from lockflight.insight.deployers.objects import Placement, tool_objects
 from lockflight.insight.needs.environments import Installation, chart_needs
-from lockflight.policy.tools.objects import Manifest, at
+from lockflight.policy.tools.objects import at
 
 _READERS: Final = dict(zip(ADOPTABLE, (read_application, read_kustomization, read_helm_release), strict=True))
 _WIDTH: Final = 120

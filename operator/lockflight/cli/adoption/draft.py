@@ -8,6 +8,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
 from lockflight.api.release import DEFAULT_COMPONENT
 from lockflight.cli.adoption.build import Builder, Built
@@ -22,7 +23,7 @@ from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.tools.artifact import unsupported_objects
-from lockflight.policy.tools.objects import Manifest, annotation, at
+from lockflight.policy.tools.objects import annotation, at
 
 _MAX_COMPONENT: Final = 40
 _MAX_HELM_RELEASE: Final = 52

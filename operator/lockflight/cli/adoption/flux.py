@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.release import CHART_VERSION
 from lockflight.cli.adoption.origin import (
     GitPath,
@@ -19,7 +20,7 @@ from lockflight.cli.adoption.origin import (
 )
 from lockflight.cli.commands import NotFoundError
 from lockflight.cli.releasespec import values_from
-from lockflight.policy.tools.objects import Manifest, at
+from lockflight.policy.tools.objects import at
 
 _ORDER: Final = "components are deployed in their order, and other applications belong in requires of the Release"
 _KUSTOMIZATION_LOSSES: Final = {

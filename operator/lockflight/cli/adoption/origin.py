@@ -4,10 +4,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import CONSENT_ANNOTATION, DeployerType
 from lockflight.cli.commands import CliError
 from lockflight.policy.plans.difference import join_names
-from lockflight.policy.tools.objects import Manifest, annotation, at
+from lockflight.policy.tools.objects import annotation, at
 
 Lookup = Callable[[str, str, str], Manifest]
 """Reads an object by kind, namespace, and name. Raises CliError."""

@@ -10,10 +10,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
 from lockflight.cli.adoption.draft import Draft, Goal
 from lockflight.cli.adoption.origin import RESOURCES, Origin, title
-from lockflight.policy.tools.objects import Manifest, annotation, at
+from lockflight.policy.tools.objects import annotation, at
 
 OBJECTS: Final = "objects.yaml"
 RELEASE: Final = "release.yaml"

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 from typing import Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.insight.doctor.platform import advised_guard
-from lockflight.insight.doctor.survey import Finding, Level, Manifest, Survey, first_few
+from lockflight.insight.doctor.survey import Finding, Level, Survey, first_few
 from lockflight.insight.whoami import describe
 from lockflight.policy.access.ladder import is_cluster_component, operations_subjects
 from lockflight.policy.access.rbac import RbacObjects, RbacSubject, binding_subjects, role_rules

@@ -6,10 +6,10 @@ from fnmatch import fnmatchcase
 from typing import Final
 
 from lockflight.admission.writers import Guard
-from lockflight.api.common import CREATOR_ANNOTATION
+from lockflight.api.common import CREATOR_ANNOTATION, Manifest
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.api.profiles import Profile
-from lockflight.insight.doctor.survey import Finding, Level, Manifest, Survey, first_few
+from lockflight.insight.doctor.survey import Finding, Level, Survey, first_few
 from lockflight.policy.access.profiles import PROFILES
 from lockflight.policy.access.rbac import access_level, binding_subjects, role_rules
 

@@ -4,10 +4,11 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, islice, zip_longest
 from typing import Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.profiles import PodAdditions
 from lockflight.insight.doctor.platform import advised_guard
-from lockflight.insight.doctor.survey import DryRun, Finding, Level, Manifest, Survey, first_few
+from lockflight.insight.doctor.survey import DryRun, Finding, Level, Survey, first_few
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.policy.environments.settings import accepted_additions
 from lockflight.policy.live.admitted import AdmissionVerdict, judge_admission

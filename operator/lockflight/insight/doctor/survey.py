@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from lockflight.admission.writers import PLATFORMS, Guard
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import Tool
 from lockflight.api.environment import Environment
 from lockflight.api.identities import Identities
@@ -16,8 +17,6 @@ from lockflight.api.release import Release
 from lockflight.policy.backup.orders import Answer
 from lockflight.policy.plans.registries import RegistryIdentity
 from lockflight.policy.tools.objects import ToolKind
-
-Manifest = Mapping[str, Any]
 
 _MAX_LISTED: Final = 6
 _MAX_BACKUP_SECONDS: Final = 604_800

@@ -6,10 +6,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import product
 from typing import Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.insight.needs.rules import BINDINGS, Rule, is_own_account, role_of, roles_of
 from lockflight.policy.access.rbac import access_level
-from lockflight.policy.plans.add_ons import RBAC, Manifest, bound_role, entries, texts
+from lockflight.policy.plans.add_ons import RBAC, bound_role, entries, texts
 from lockflight.policy.plans.cluster_scoped import BUILT_IN, definitions, group_of, resource_name, resource_of
 from lockflight.policy.terms.placement import further_namespace
 

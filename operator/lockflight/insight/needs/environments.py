@@ -4,12 +4,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lockflight.api.common import Tier
+from lockflight.api.common import Manifest, Tier
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.insight.needs.accounts import cluster_wide_levels, guard_writers
 from lockflight.insight.needs.rules import Rule, missing_rules
 from lockflight.policy.access.ladder import HIGHEST_LEVEL
-from lockflight.policy.plans.add_ons import Manifest
 
 
 @dataclass(frozen=True, slots=True)

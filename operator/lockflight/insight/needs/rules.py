@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from itertools import product
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.policy.live.canary_objects import is_canary
 from lockflight.policy.plans.add_ons import (
     RBAC,
-    Manifest,
     bound_role,
     entries,
     in_further_namespaces,

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Final, overload
 
+from lockflight.api.common import Manifest
 from lockflight.policy.audit.chain import Head
 
 FORMAT: Final = "lockflight.dev/backup/v1"
@@ -22,8 +23,6 @@ _SIGNATURE_BYTES: Final = 90
 _GZIP: Final = zlib.MAX_WBITS | 16
 DIGEST_KEY: Final = "secretsDigest"
 """Among the chart values of a backup: the key for digests of secret values."""
-
-Manifest = Mapping[str, Any]
 
 
 class Serialized(Sequence[Manifest]):

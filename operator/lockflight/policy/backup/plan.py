@@ -11,7 +11,7 @@ from pydantic import ValidationError
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Meta
+from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION, Decision, Manifest, Meta
 from lockflight.api.environment import Environment, UnknownTarget
 from lockflight.api.kinds import BY_NAME, Living
 from lockflight.api.promotion import Phase, Promotion
@@ -19,7 +19,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.api.restored import Origin
 from lockflight.policy.approvals.lasting import digest_subject, recorded_failures, recorded_hold, with_earlier_failures
 from lockflight.policy.audit.chain import DELETED_RULE_KEY, RULE_KINDS, rule_spec
-from lockflight.policy.backup.format import Backup, BackupError, Manifest
+from lockflight.policy.backup.format import Backup, BackupError
 from lockflight.policy.backup.proof import EFFECTS, Effect, Trail, describe
 from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.terms.digests import canonical_digest

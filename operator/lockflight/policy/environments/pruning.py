@@ -11,6 +11,7 @@ block the rollout, such as an old pod that holds a volume, are left to the deplo
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.live.facts import APPLIED_BY_ANNOTATION, CONTAINERS, pod_specs, ref_of
@@ -18,7 +19,7 @@ from lockflight.policy.live.ownership import SPARED
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.terms.plan import Revision
-from lockflight.policy.tools.objects import Manifest, annotation, at
+from lockflight.policy.tools.objects import annotation, at
 
 Identity = tuple[str, str, str, str]
 """Group, kind, further namespace, and name."""

@@ -15,12 +15,12 @@ from typing import Any, Final
 
 from pydantic.alias_generators import to_camel
 
+from lockflight.api.common import Manifest
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.access.profiles import PROFILES
 from lockflight.policy.live.facts import Path, manager_of, normalize, pod_specs
 from lockflight.policy.live.ignored import ABSENT, changes_what_runs
 
-Manifest = Mapping[str, Any]
 ConfigMaps = Mapping[str, Mapping[str, Any]]
 """The data of a release's ConfigMaps, by name."""
 

@@ -3,9 +3,10 @@
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from lockflight.api.common import Manifest
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
-from lockflight.policy.live.additions import Manifest, describe_remedy, find_additions, profiles_for, setting_for
+from lockflight.policy.live.additions import describe_remedy, find_additions, profiles_for, setting_for
 from lockflight.policy.live.facts import CONTAINERS, ref_of
 from lockflight.policy.live.manifest_comparison import compare_with_manifests, without_token
 

@@ -3,10 +3,9 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import CANARY_CONTROLLERS, CONTAINERS, FLAGGER, Path, manager_of, ref_of
 from lockflight.policy.terms.plan import Ref
-
-Manifest = Mapping[str, Any]
 
 API_VERSIONS: Final[Mapping[str, str]] = {"Rollout": "argoproj.io/v1alpha1", "Canary": "flagger.app/v1beta1"}
 PRIMARY: Final = "-primary"

@@ -9,8 +9,9 @@ running release or a later attempt.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import ref_of
-from lockflight.policy.live.manifest_comparison import Difference, Manifest
+from lockflight.policy.live.manifest_comparison import Difference
 from lockflight.policy.terms.plan import Ref
 
 

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, Final
 
 from lockflight.api.address import namespace_in
-from lockflight.api.common import BREAK_GLASS_KEYS_ANNOTATION
+from lockflight.api.common import BREAK_GLASS_KEYS_ANNOTATION, Manifest
 from lockflight.api.environment_rules import DriftField, DriftObject
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.access.profiles import WORKLOAD_IDENTITY
@@ -475,8 +475,6 @@ def _relevant_differences(
 
 # Comparison after each apply and every minute: manifests, live objects, and their pods, without a dry run.
 
-
-Manifest = Mapping[str, Any]
 
 _MOST_DIFFERENCES: Final = 32
 _CLUSTER_CAS: Final = ("kube-root-ca.crt", "openshift-service-ca.crt")

@@ -5,9 +5,8 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.policy.terms.plan import Ref
-
-Manifest = Mapping[str, Any]
 
 _JUDGED_ELSEWHERE: Final = (("argoproj.io", "Rollout"), ("flagger.app", "Canary"))
 """Canaries take as long as their analysis, so the promotion waits for them in a step of its own."""

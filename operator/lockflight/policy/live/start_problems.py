@@ -7,8 +7,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from fnmatch import fnmatchcase
-from typing import Any, Final
+from typing import Final
 
+from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import (
     PodProblem,
     deployer_of,
@@ -20,8 +21,6 @@ from lockflight.policy.live.facts import (
 )
 from lockflight.policy.live.readiness import not_ready
 from lockflight.policy.terms.plan import Ref
-
-Manifest = Mapping[str, Any]
 
 STARTING: Final = "starting"
 """The kind of what also happens to healthy pods for a while, such as a probe that fails."""

@@ -7,18 +7,17 @@ The policies of admission/deployer.py would refuse them only in the middle of a 
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.add_ons import AUTOSCALER_ACCOUNT, IMPERSONATION_ROLES, SECRET_TYPES, WORKLOADS
 from lockflight.api.address import namespace_in
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import tool_account
 from lockflight.policy.live.facts import has_pods, is_test_hook
 from lockflight.policy.plans.cluster_scoped import ClusterScope, cluster_scoped, group_of, resource_name, resources_of
 from lockflight.policy.terms.placement import further_namespace, qualified_name
 from lockflight.policy.terms.plan import PlanProblem
-
-Manifest = Mapping[str, Any]
 
 RBAC: Final = "rbac.authorization.k8s.io"
 ADMINISTRATOR: Final = "ClusterRole/cluster-admin"

@@ -11,12 +11,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.same_text import is_same_text
 from lockflight.policy.terms.numbers import is_same_number
 from lockflight.policy.terms.placement import further_namespace
 
-Manifest = Mapping[str, Any]
 Objects = Sequence[Manifest]
 Pair = tuple[Manifest, Manifest]
 """An object in two renderings of the chart, which differ in random values only."""

@@ -6,7 +6,8 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Final
 
-from lockflight.policy.live.canary_objects import Manifest, at, is_canary, is_rollout, workload_of
+from lockflight.api.common import Manifest
+from lockflight.policy.live.canary_objects import at, is_canary, is_rollout, workload_of
 from lockflight.policy.terms.plan import PlannedCanary
 
 _SECONDS: Final[Mapping[str, float]] = {"ms": 0.001, "s": 1, "m": 60, "h": 3600}

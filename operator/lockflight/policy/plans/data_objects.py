@@ -3,10 +3,11 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.replacing import NEVER_REPLACED
-from lockflight.policy.plans.approved_objects import Manifest, identity_of
+from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.terms.placement import qualified_name
 
 KINDS_WITH_DATA: Final = frozenset(NEVER_REPLACED)

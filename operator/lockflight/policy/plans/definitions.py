@@ -5,14 +5,12 @@ Helm's record does not have them, so the live objects tell what runs. Each has t
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
-from lockflight.api.common import GROUP
+from lockflight.api.common import GROUP, Manifest
 from lockflight.policy.plans.footprint import build_footprint
 from lockflight.policy.terms.plan import Footprint, Plan, Ref
 from lockflight.policy.terms.versions import version_order
-
-Manifest = Mapping[str, Any]
 
 KIND: Final = "CustomResourceDefinition"
 DIGEST_LABEL: Final = f"{GROUP}/manifest-digest"

@@ -4,11 +4,11 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import is_test_hook
 from lockflight.policy.plans.same_text import is_same_text
 from lockflight.policy.terms.plan import Hook
 
-Manifest = Mapping[str, Any]
 Objects = Sequence[Manifest]
 
 _OWN_NAME: Final = "\0"

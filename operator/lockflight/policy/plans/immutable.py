@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.release import Release
 from lockflight.api.replacing import (
     MAX_FIELD_LENGTH,
@@ -12,7 +13,7 @@ from lockflight.api.replacing import (
     ImmutableChange,
     Replacement,
 )
-from lockflight.policy.plans.approved_objects import ApprovedObjects, Manifest, Objects, identity_of
+from lockflight.policy.plans.approved_objects import ApprovedObjects, Objects, identity_of
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.terms.placement import further_namespace

@@ -10,12 +10,13 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.promotion import PromotionStatus
 from lockflight.api.replacing import MAX_FIELD_LENGTH, KeptField
 from lockflight.policy.live.canary_objects import at
 from lockflight.policy.live.facts import has_pods, is_deployers_field
 from lockflight.policy.live.manifest_comparison import fulfills
-from lockflight.policy.plans.approved_objects import Manifest, identity_of
+from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook

@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
+from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.removals import MAX_DELETE_DATA, MAX_DETAIL, MAX_HARMLESS, MAX_NAME, Effect, Removal
 from lockflight.policy.live.facts import autoscaled, ref_of
 from lockflight.policy.live.ownership import SPARED
-from lockflight.policy.plans.approved_objects import Manifest, Objects, identity_of
+from lockflight.policy.plans.approved_objects import Objects, identity_of
 from lockflight.policy.plans.data_objects import (
     KINDS_WITH_DATA,
     claim_templates,

@@ -5,7 +5,8 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from lockflight.api.address import namespace_in
-from lockflight.policy.plans.approved_objects import Manifest, identity_of
+from lockflight.api.common import Manifest
+from lockflight.policy.plans.approved_objects import identity_of
 
 _POD_CONTROLLERS = (("apps", "Deployment"), ("apps", "DaemonSet"), ("apps", "ReplicaSet"))
 _WITH_DEPENDENTS = (("batch", "Job"), ("", "Service"))

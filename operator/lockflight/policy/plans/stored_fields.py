@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from lockflight.api.common import Manifest
 from lockflight.policy.live.canary_objects import at
-from lockflight.policy.plans.approved_objects import Manifest
 
 
 def versions_with_later_fields(earlier: Manifest, live: Manifest) -> list[Any] | None:

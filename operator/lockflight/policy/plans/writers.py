@@ -14,11 +14,11 @@ from enum import Enum, auto
 from fnmatch import fnmatchcase
 from typing import Any, Final
 
-from lockflight.api.common import BREAK_GLASS_ANNOTATION, BREAK_GLASS_KEYS_ANNOTATION
+from lockflight.api.common import BREAK_GLASS_ANNOTATION, BREAK_GLASS_KEYS_ANNOTATION, Manifest
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.live.canary_objects import at
 from lockflight.policy.live.facts import DATA_FIELDS, Path, manager_of
-from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, Manifest, added
+from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, added
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.terms.digests import IgnoredFields
 

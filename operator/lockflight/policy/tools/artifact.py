@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from lockflight.api.address import namespace_in
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.policy.live.facts import APPLIED_BY_ANNOTATION, is_test_hook
@@ -25,7 +26,7 @@ from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.policy.terms.plan import ARTIFACT_LABEL, DEPLOYER_LABEL, DEPLOYER_NAMESPACE_LABEL, short_digest
-from lockflight.policy.tools.objects import Manifest, Site, annotation, at
+from lockflight.policy.tools.objects import Site, annotation, at
 
 MANIFEST_TYPE: Final = "application/vnd.oci.image.manifest.v1+json"
 TOOL_LABELS: Final = (DEPLOYER_LABEL, DEPLOYER_NAMESPACE_LABEL, ARTIFACT_LABEL)

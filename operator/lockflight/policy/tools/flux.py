@@ -6,12 +6,12 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import NOT_PINNED, PIN_ANNOTATION, tool_account
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.tools.objects import (
     Failed,
     FoundObjects,
-    Manifest,
     Patch,
     Pending,
     Request,

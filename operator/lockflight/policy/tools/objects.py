@@ -6,10 +6,9 @@ from typing import Any, Final, Protocol
 
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import CONSENT_ANNOTATION, NOT_PINNED, PIN_ANNOTATION, TARGET_LABEL, Tool, consent
 from lockflight.policy.terms.plan import PlanProblem
-
-Manifest = Mapping[str, Any]
 
 _MAX_MESSAGE: Final = 900
 

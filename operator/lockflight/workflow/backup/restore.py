@@ -8,8 +8,9 @@ from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditSubject
+from lockflight.api.common import Manifest
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.backup.format import SNAPSHOT_PREFIX, Backup, BackupError, Manifest
+from lockflight.policy.backup.format import SNAPSHOT_PREFIX, Backup, BackupError
 from lockflight.policy.backup.orders import LATEST, SNAPSHOT, Order
 from lockflight.policy.backup.plan import (
     ObjectKey,

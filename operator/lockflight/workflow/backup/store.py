@@ -11,6 +11,7 @@ from datetime import timedelta
 from typing import Final
 
 from lockflight.api.auditrecord import AuditRecord, record_name
+from lockflight.api.common import Manifest
 from lockflight.api.kinds import AUDIT_RECORD, LIVING
 from lockflight.api.unreadable import stack_of_record
 from lockflight.policy.audit.archive import (
@@ -26,7 +27,6 @@ from lockflight.policy.backup.format import (
     Backup,
     BackupError,
     ChainRange,
-    Manifest,
     Serialized,
     backup_name,
     backup_path,

@@ -5,8 +5,9 @@ Meanwhile they are in a second object, so that they survive a crash.
 
 import hashlib
 
+from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import DATA_FIELDS, ref_of
-from lockflight.policy.plans.approved_objects import Manifest, Objects
+from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.plans.writers import with_keys
 from lockflight.workflow.helm.run import Run

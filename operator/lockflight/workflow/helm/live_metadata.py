@@ -3,8 +3,8 @@
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from lockflight.api.common import Manifest
 from lockflight.policy.terms.plan import Ref
-from lockflight.policy.tools.objects import Manifest
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.workflow.runtime.deps import Deps
 

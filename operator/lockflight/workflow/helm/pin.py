@@ -10,14 +10,14 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
-from lockflight.api.common import format_duration
+from lockflight.api.common import Manifest, format_duration
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.policy.environments.pruning import annotations_to_unspare, metadata_to_spare
 from lockflight.policy.live.facts import FIELD_MANAGERS
 from lockflight.policy.live.ownership import metadata_to_hand_over, owner_of
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.policy.tools.handover import managed_by, revisions_in_effect
-from lockflight.policy.tools.objects import Failed, Manifest, Patch, Pending, Request, Site, Step, ToolObjects
+from lockflight.policy.tools.objects import Failed, Patch, Pending, Request, Site, Step, ToolObjects
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.helm.live_metadata import edit_metadata

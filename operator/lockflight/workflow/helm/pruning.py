@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from lockflight.api.address import cluster_of, namespace_in
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import tool_in
 from lockflight.policy.environments.pruning import (
     Identity,
@@ -34,7 +35,7 @@ from lockflight.policy.plans.removals import LiveData, claims_of, is_custom
 from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
 from lockflight.policy.tools.artifact import is_kept
 from lockflight.policy.tools.handover import revisions_in_effect
-from lockflight.policy.tools.objects import Manifest, at
+from lockflight.policy.tools.objects import at
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult

@@ -7,13 +7,13 @@ from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from lockflight.api.common import format_duration
+from lockflight.api.common import Manifest, format_duration
 from lockflight.api.promotion import Action, ComponentStatus
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED
 from lockflight.policy.environments.pruning import by_identity, identity, is_spared
 from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.plans.approved_objects import ApprovedObjects, Manifest, Objects
+from lockflight.policy.plans.approved_objects import ApprovedObjects, Objects
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.plans.immutable import (
     allowed_replacements,

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 import structlog
 
 from lockflight.api import reasons
+from lockflight.api.common import Manifest
 from lockflight.api.deployer import Tool, ToolStatus
 from lockflight.policy.environments.revisions import (
     changed_revision_message,
@@ -24,7 +25,7 @@ from lockflight.policy.plans.replacing import belongs_to
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, helm_labels, short_digest
 from lockflight.policy.tools.artifact import Artifact, build_artifact, is_kept, tool_labels, unsupported_objects
 from lockflight.policy.tools.handover import leftovers
-from lockflight.policy.tools.objects import Failed, Manifest, Pending, one_line
+from lockflight.policy.tools.objects import Failed, Pending, one_line
 from lockflight.ports.charts import CacheError, ChartError
 from lockflight.ports.deployer import RecordIntent, Rollback
 from lockflight.ports.errors import ConflictError, PortError, RefusedError, UnreachableError

@@ -7,12 +7,13 @@ from typing import Final
 
 import structlog
 
+from lockflight.api.common import Manifest
 from lockflight.api.release import Release
 from lockflight.api.replacing import MAX_FIELDS, MAX_REPLACED, ImmutableChange, Replacement
 from lockflight.policy.environments.pruning import Identity, by_identity
 from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.plans.approved_objects import Manifest, Objects, PackedApproval, identity_of
+from lockflight.policy.plans.approved_objects import Objects, PackedApproval, identity_of
 from lockflight.policy.plans.immutable import (
     Candidate,
     allowed_replacements,

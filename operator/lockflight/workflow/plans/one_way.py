@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from lockflight.policy.plans.approved_objects import Manifest
+from lockflight.api.common import Manifest
 from lockflight.policy.plans.one_way import KeptValue, values_to_keep, with_kept
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.ports.kubernetes import RefusedUpdate

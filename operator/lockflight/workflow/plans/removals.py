@@ -7,13 +7,14 @@ from datetime import timedelta
 from typing import Final
 
 from lockflight.api import reasons
+from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
 from lockflight.api.removals import Removal
 from lockflight.policy.environments.revisions import revision_for_charts
 from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.live.facts import ref_of
-from lockflight.policy.plans.approved_objects import Manifest, Objects
+from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import KINDS_WITH_DATA, allowed_deletions
 from lockflight.policy.plans.immutable import revisions_in_place
 from lockflight.policy.plans.removals import InPlace, LiveData, ToApply, Transition, owning_stateful_sets

@@ -2,13 +2,12 @@
 
 from collections.abc import Iterable, Sequence
 
-from lockflight.api.common import GUARD_LABEL, TIER_LABEL, Tier
+from lockflight.api.common import GUARD_LABEL, TIER_LABEL, Manifest, Tier
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.environment_rules import DriftMode
 from lockflight.policy.access.guard import is_guarded, writer_lines
 from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, drift_mode
 from lockflight.policy.live.facts import Path, assign_to_helm, is_temporary, ref_of
-from lockflight.policy.live.manifest_comparison import Manifest
 from lockflight.policy.plans.writers import Writers, keys_of_others, removed_fields, rules_of
 from lockflight.policy.terms.digests import IgnoredFields
 from lockflight.policy.terms.plan import Revision

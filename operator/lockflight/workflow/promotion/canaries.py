@@ -17,11 +17,11 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.canaries import CanaryState, CanaryStatus
-from lockflight.api.common import format_duration
+from lockflight.api.common import Manifest, format_duration
 from lockflight.api.promotion import Action, Attestation, Promotion
 from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.gates import evaluate_all
-from lockflight.policy.live.canary_objects import Manifest, is_canary
+from lockflight.policy.live.canary_objects import is_canary
 from lockflight.policy.promotion.canaries import flagger, following
 from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress
 from lockflight.policy.snapshot import Snapshot

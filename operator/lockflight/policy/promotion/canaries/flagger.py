@@ -14,8 +14,8 @@ from datetime import datetime
 from typing import Any, Final
 
 from lockflight.api.canaries import CanaryState
-from lockflight.api.common import GROUP
-from lockflight.policy.live.canary_objects import PRIMARY, Manifest, at, primary_of, tracked_configs, workload_of
+from lockflight.api.common import GROUP, Manifest
+from lockflight.policy.live.canary_objects import PRIMARY, at, primary_of, tracked_configs, workload_of
 from lockflight.policy.plans.canaries import (
     flagger_analysis,
     flagger_skips,

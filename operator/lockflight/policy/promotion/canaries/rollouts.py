@@ -5,7 +5,8 @@ from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api.canaries import CanaryState
-from lockflight.policy.live.canary_objects import ROLLOUT_HASH, Manifest, at, workload_of
+from lockflight.api.common import Manifest
+from lockflight.policy.live.canary_objects import ROLLOUT_HASH, at, workload_of
 from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress, is_after, status_patch
 from lockflight.policy.terms.plan import Ref
 
