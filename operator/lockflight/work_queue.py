@@ -123,7 +123,7 @@ class WorkQueue(Generic[K]):
     is randomly shortened by up to half, so that keys that failed together are not retried together.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913
         self,
         work: Callable[[K], Awaitable[datetime | None]],
         clock: Clock,

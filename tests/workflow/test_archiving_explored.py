@@ -14,6 +14,17 @@ from tests.workflow.world import ROOT
 STEPS = ("seal", "seal", "round", "round", "month", "month", "restart", "hold", "lift", "down", "up")
 
 
+async def try_to_seal(kept: Kept, name: str) -> bool:
+    try:
+        await kept.seal(name)
+    except UnreachableError:
+        # A chain is not begun while the archive does not answer.
+        assert kept.archive.problem is not None
+        assert not kept.records
+        return False
+    return True
+
+
 async def lived(steps: list[str]) -> None:
     kept, sealed, uids = Kept(), 0, 0
     held = kept.world.cluster.annotations.setdefault(ROOT, {})
@@ -22,13 +33,7 @@ async def lived(steps: list[str]) -> None:
         match step:
             case "seal":
                 uids += 1
-                try:
-                    await kept.seal(f"p{uids}")
-                    sealed += 1
-                except UnreachableError:
-                    # A chain is not begun while the archive does not answer.
-                    assert kept.archive.problem is not None
-                    assert not kept.records
+                sealed += int(await try_to_seal(kept, f"p{uids}"))
             case "round" if kept.archive.problem is None:
                 before, on_hold = kept.numbers[:1], bool(held)
                 await kept.round()

@@ -110,7 +110,7 @@ def _write(path: Path, content: bytes) -> None:
 AWS = "https://s3.amazonaws.com"
 
 
-def open_archive(
+def open_archive(  # noqa: PLR0913
     location: str,
     *,
     endpoint: str = AWS,

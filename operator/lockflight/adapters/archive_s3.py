@@ -125,7 +125,7 @@ class S3Archive:
     ``endpoint`` is a URL such as https://s3.example.com. Without TLS, the keys stay secret but the records do not.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913
         self,
         endpoint: str,
         region: str,

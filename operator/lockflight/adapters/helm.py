@@ -56,7 +56,7 @@ class HelmCli:
     right before. ``DeploymentSlots`` limits them.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913
         self,
         binary: str,
         environment: HelmEnvironment,
@@ -147,7 +147,7 @@ class HelmCli:
         """Install or upgrade with exactly these values, and wait until everything is ready."""
         return await self._one_at_a_time(job.namespace, job.helm_release, self._upgrade(job))
 
-    async def rollback(
+    async def rollback(  # noqa: PLR0913
         self,
         namespace: str,
         helm_release: str,
@@ -328,7 +328,7 @@ class HelmCli:
                 parts.append(f"== {name}\n{await self._logs.of_pod_or_job(namespace, name)}")
         return "\n".join(parts)
 
-    async def _run_revision_action(
+    async def _run_revision_action(  # noqa: PLR0913
         self,
         namespace: str,
         helm_release: str,
@@ -406,7 +406,7 @@ class HelmCli:
             return 0
         return latest.revision
 
-    async def _run(
+    async def _run(  # noqa: PLR0913
         self,
         namespace: str,
         argv: Sequence[str],

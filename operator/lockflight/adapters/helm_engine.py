@@ -72,7 +72,7 @@ class HelmCommands:
         self._retirements: dict[HelmEngine, asyncio.TimerHandle] = {}
         self._closing: set[asyncio.Task[None]] = set()
 
-    async def act(
+    async def act(  # noqa: PLR0913
         self,
         args: Sequence[str],
         *,
@@ -236,7 +236,7 @@ class HelmEngine:
         self._starting = asyncio.Lock()
         self._last_id = 0
 
-    async def run(
+    async def run(  # noqa: PLR0913
         self,
         args: Sequence[str],
         *,

@@ -160,7 +160,7 @@ class KubeCluster:
         """
         return await self.may(deployer_user(namespace), (), "create", "", "secrets", namespace, fresh=False)
 
-    async def may(
+    async def may(  # noqa: PLR0913
         self,
         user: str,
         groups: Sequence[str],

@@ -258,7 +258,7 @@ class Election:
 class LeaseLeader:
     """Leadership of this process. Run ``lead`` in a task, wait for ``acquired``, call ``fence`` before every action."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913
         self,
         client: KubeClient,
         clock: ElectionClock,

@@ -69,7 +69,7 @@ def with_limited_memory(argv: Sequence[str], size: int | None) -> Sequence[str]:
     return [sys.executable, "-I", "-S", "-c", _LIMIT_MEMORY, str(size), *argv]
 
 
-async def run(
+async def run(  # noqa: PLR0913
     argv: Sequence[str],
     *,
     env: Mapping[str, str],

@@ -197,7 +197,7 @@ class AnyHelm:
         helm, name = self._helm_of(job.namespace)
         return await self._check_connection(job.namespace, await helm.upgrade(replace(job, namespace=name)))
 
-    async def rollback(
+    async def rollback(  # noqa: PLR0913
         self,
         namespace: str,
         helm_release: str,

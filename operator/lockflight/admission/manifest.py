@@ -258,7 +258,7 @@ def _with_defaults(resources: Mapping[str, Any]) -> dict[str, Any]:
     return {**constraints, **{key: constraints.get(key, {}) for key in ("namespaceSelector", "objectSelector")}}
 
 
-def mutating(
+def mutating(  # noqa: PLR0913
     name: str,
     description: str,
     match: Match,

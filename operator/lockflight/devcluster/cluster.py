@@ -60,7 +60,7 @@ class Cluster(Access):
         super().__init__(supervisor.layout, record.tools, server, self._ids.ca.pair.cert)
 
     @classmethod
-    def up(
+    def up(  # noqa: PLR0913
         cls,
         state: Path,
         *,

@@ -267,7 +267,7 @@ def _wait_roles(cluster: ClusterLike, seconds: float = 60) -> None:
         sleep(0.2)
 
 
-def start(
+def start(  # noqa: PLR0913
     cluster: ClusterLike,
     folder: Path,
     *,

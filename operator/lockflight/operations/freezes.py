@@ -33,7 +33,7 @@ _MAX_LISTED: Final = 400
 """Characters of a list of names."""
 
 
-def freeze_spec(
+def freeze_spec(  # noqa: PLR0913
     reason: str,
     zone: str,
     start: str,

@@ -138,7 +138,7 @@ def change_document(app: Session, change: str, root: str, archive: Archive | Non
     return document, objects.zone
 
 
-def read_period(
+def read_period(  # noqa: PLR0913
     app: Session,
     root: str,
     archive: Archive | None,
@@ -155,7 +155,7 @@ def read_period(
     return recorded, shared_records(chains, root, begin, complete=archive is not None)
 
 
-def check_period(
+def check_period(  # noqa: PLR0913
     app: Session,
     chains: Mapping[str, Sequence[AuditRecord]],
     names: Sequence[str],

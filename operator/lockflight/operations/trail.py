@@ -103,7 +103,7 @@ def stacks(app: Session, chains: dict[str, list[AuditRecord]]) -> Sequence[str]:
     return [app.chosen_namespace] if app.chosen_namespace else sorted(chains)
 
 
-def check(
+def check(  # noqa: PLR0913
     app: Session,
     stack: str,
     chain: Sequence[AuditRecord],

@@ -299,7 +299,7 @@ def _sign_off_withdrawn_since(
 _MOST_IMAGES = 256
 
 
-def updated_passages(
+def updated_passages(  # noqa: PLR0913
     rows: Sequence[Passage],
     release: Release,
     promotions: Sequence[Promotion],

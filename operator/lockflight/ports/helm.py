@@ -161,7 +161,7 @@ class Helm(Protocol):
         """
         ...
 
-    async def rollback(
+    async def rollback(  # noqa: PLR0913
         self,
         namespace: str,
         helm_release: str,

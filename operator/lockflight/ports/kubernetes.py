@@ -50,7 +50,7 @@ class Hub(Protocol):
         outdated."""
         ...
 
-    async def may(
+    async def may(  # noqa: PLR0913
         self,
         user: str,
         groups: Sequence[str],

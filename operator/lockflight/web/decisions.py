@@ -178,7 +178,7 @@ async def send(visit: Visit, kind: Kind, namespace: str, name: str, field: str, 
     return await append_once(visit, kind, namespace, name, entry)
 
 
-async def append(
+async def append(  # noqa: PLR0913
     visit: Visit, kind: Kind, namespace: str, name: str, field: str, generation: int, fields: Mapping[str, Any]
 ) -> Mapping[str, Any]:
     """Like ``append_once``, for an entry that only the API server checks."""

@@ -170,7 +170,7 @@ def _check(fields: Sequence[Field], values: Values) -> dict[str, str]:
     return errors
 
 
-def _page(
+def _page(  # noqa: PLR0913
     visit: Visit,
     form: Form,
     values: Values,

@@ -100,7 +100,7 @@ def namespace_of(access: Access) -> str | None:
         return None
 
 
-async def run(
+async def run(  # noqa: PLR0913
     access: Access,
     *,
     namespaces: Sequence[str],

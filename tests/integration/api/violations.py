@@ -71,6 +71,14 @@ def _wrong(schema: Json, value: Any) -> Iterator[tuple[str, Any, str]]:
         yield "pattern", " ", "should match"
     if form in ("date-time", "date"):
         yield "format", "2026-02-30T00:00:00Z"[: None if form == "date-time" else 10], f"must be of type {form}"
+    yield from _beyond_limits(schema, value)
+    if schema.get("x-kubernetes-list-type") in ("set", "map"):
+        yield "duplicate", [value[0], value[0]], "Duplicate value"
+    for field in schema.get("required", []):
+        yield f"required {field}", put(value, (field,), DROP), "Required value"
+
+
+def _beyond_limits(schema: Json, value: Any) -> Iterator[tuple[str, Any, str]]:
     if "maxLength" in schema:
         yield "maxLength", "a" * (schema["maxLength"] + 1), "Too long"
     if "minLength" in schema:
@@ -86,7 +94,3 @@ def _wrong(schema: Json, value: Any) -> Iterator[tuple[str, Any, str]]:
     if "maxProperties" in schema:
         entry = next(iter(value.values()))
         yield "maxProperties", {f"k{n}": entry for n in range(schema["maxProperties"] + 1)}, "Too many"
-    if schema.get("x-kubernetes-list-type") in ("set", "map"):
-        yield "duplicate", [value[0], value[0]], "Duplicate value"
-    for field in schema.get("required", []):
-        yield f"required {field}", put(value, (field,), DROP), "Required value"

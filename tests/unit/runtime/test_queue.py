@@ -374,12 +374,7 @@ async def _play(operations: list[tuple[object, ...]], concurrency: int) -> None:
                     requests.append((key, before, now + bench.failures[-1][2]))
                 case "advance", [timedelta() as duration]:
                     await bench.advance(duration)
-        for _ in range(2_000):
-            if not bench.active and bench.queue.depth == 0 and not bench.queue._due:
-                break
-            for key in list(bench.active):
-                await bench.end(key)
-            await bench.advance(SECOND)
+        await _drain(bench)
         assert not bench.queue._due
         assert bench.queue.depth == 0
 
@@ -388,6 +383,15 @@ async def _play(operations: list[tuple[object, ...]], concurrency: int) -> None:
     for number, (key, at) in enumerate(bench.started):
         assert any(each == key and begun <= number and due <= at for each, begun, due in requests), f"{key} came early"
     assert len(bench.started) <= len(requests)
+
+
+async def _drain(bench: Bench) -> None:
+    for _ in range(2_000):
+        if not bench.active and bench.queue.depth == 0 and not bench.queue._due:
+            break
+        for key in list(bench.active):
+            await bench.end(key)
+        await bench.advance(SECOND)
 
 
 async def test_four_hundred_objects_of_one_group_do_not_delay_another() -> None:

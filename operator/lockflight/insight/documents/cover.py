@@ -38,7 +38,7 @@ _TERMS: tuple[tuple[str, str], ...] = (
 )
 
 
-def with_cover(
+def with_cover(  # noqa: PLR0913
     document: Document,
     now: datetime,
     zone: ZoneInfo,

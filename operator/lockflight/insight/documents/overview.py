@@ -61,7 +61,7 @@ def shared_records(
     return SharedRecords(root, chain, (*verify_chain(root, chain, (), complete=complete), *left({root: chain}, start)))
 
 
-def audit_overview(
+def audit_overview(  # noqa: PLR0913
     records: Iterable[AuditRecord],
     start: datetime,
     end: datetime,

@@ -102,7 +102,7 @@ class Period:
     """Up to when the list of changes is complete; None if that is not shown for any part of the period."""
 
 
-def check_chain(
+def check_chain(  # noqa: PLR0913
     stack: str,
     chain: Sequence[AuditRecord],
     observed: Observed | None,

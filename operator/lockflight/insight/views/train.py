@@ -329,7 +329,7 @@ def _into(content: StackContent, release: str, environments: Sequence[str]) -> l
     return sorted(promotions, key=lambda p: str(p.metadata.creation_timestamp or ""))
 
 
-def _passenger(
+def _passenger(  # noqa: PLR0913
     calendar: ReleaseCalendar,
     train: TrainStatus,
     content: StackContent,

@@ -52,7 +52,7 @@ _CLOCK_SKEW: Final = timedelta(minutes=10)
 """How far the operator's clock may be behind that of the API server."""
 
 
-def change_approvals(
+def change_approvals(  # noqa: PLR0913
     change: ChangeRequest,
     needs: Sequence[RoleCount],
     effective_environments: Collection[EffectiveEnvironment],

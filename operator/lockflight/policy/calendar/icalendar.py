@@ -16,7 +16,7 @@ _BUSY: Final = (EntryKind.FREEZE,)
 """Entries that calendar programs should show as busy."""
 
 
-def icalendar(
+def icalendar(  # noqa: PLR0913
     entries: Iterable[Entry],
     name: str,
     now: datetime,

@@ -67,7 +67,7 @@ class Assessment:
     retry_at: datetime | None = None
 
 
-def change_status(
+def change_status(  # noqa: PLR0913
     change: ChangeRequest,
     effective_environments: Mapping[str, EffectiveEnvironment],
     release: Release | None,

@@ -337,7 +337,7 @@ def count_without_ratifiers(change: ChangeRequest, ballot: Ballot[Approval], rig
     return ballot.count(rights, now)
 
 
-def settle_debts(
+def settle_debts(  # noqa: PLR0913
     change: ChangeRequest,
     rules: Sequence[EmergencyTerms],
     release: Release | None,

@@ -108,7 +108,7 @@ class ChangeState:
     """How it went, when it is closed."""
 
 
-def change_state(
+def change_state(  # noqa: PLR0913
     change: ChangeRequest,
     count: Count,
     release: Release | None,
@@ -158,7 +158,7 @@ def change_state(
     return ChangeState(before or ChangePhase.NEW, reasons.INVALID_TRANSITION, message)
 
 
-def _current(
+def _current(  # noqa: PLR0913
     change: ChangeRequest,
     count: Count,
     release: Release | None,
@@ -238,7 +238,7 @@ def _why_it_could_not_start(change: ChangeRequest) -> str:
     return f", because of {last_gate.message}"
 
 
-def _incomplete(
+def _incomplete(  # noqa: PLR0913
     change: ChangeRequest,
     count: Count,
     problems: Sequence[str],
@@ -339,7 +339,7 @@ def _conditions(change: ChangeRequest, count: Count) -> str:
     return f" under the condition: {'; '.join(dict.fromkeys(texts))}" if texts else ""
 
 
-def _used(
+def _used(  # noqa: PLR0913
     change: ChangeRequest,
     count: Count,
     release: Release | None,

@@ -101,7 +101,7 @@ class PatternTarget:
     """The data that it deletes or may delete, as text."""
 
 
-def check_pattern(
+def check_pattern(  # noqa: PLR0913
     standard: StandardChange,
     rule: StandardControl,
     approvals: Count,

@@ -42,7 +42,7 @@ def cluster_problem(
     return PlanProblem(reasons.CLUSTER_NOT_READY, message)
 
 
-def ready_condition(
+def ready_condition(  # noqa: PLR0913
     cluster: Cluster,
     uid: str,
     holder: str,

@@ -91,7 +91,7 @@ def is_deployed(plan: Plan, revisions: tuple[Revision, ...]) -> bool:
 # Removal of an application.
 
 
-def removal_plan(
+def removal_plan(  # noqa: PLR0913
     *,
     stack: str,
     environment: str,

@@ -162,7 +162,7 @@ class _Search:
         self.at = max(times.values())
 
 
-def forecast_start(
+def forecast_start(  # noqa: PLR0913
     s: Snapshot,
     now: datetime,
     *,

@@ -246,7 +246,7 @@ def _reached(
     return None if len(ended) < len(ends) else max(ended, default=now)
 
 
-def _running_stage(
+def _running_stage(  # noqa: PLR0913
     s: Snapshot, name: str, tier: str, promotion: Promotion, takes: ExpectedDuration, now: datetime, release: Release
 ) -> tuple[PathStage, Release]:
     """Return the leg of a promotion that has started: only verification and sign-offs are left."""

@@ -485,7 +485,7 @@ def affects_pods(obj: Manifest) -> bool:
     return obj.get("kind") in ("ConfigMap", *RBAC_FIELDS) or has_pods(obj) or is_canary(obj)
 
 
-def compare_with_manifests(
+def compare_with_manifests(  # noqa: PLR0913
     manifests: Iterable[Manifest],
     live: Mapping[Ref, Mapping[str, Any]],
     pods: Sequence[Mapping[str, Any]],

@@ -100,7 +100,7 @@ VERSION_LABELS: Final = frozenset({"app.kubernetes.io/version", "helm.sh/chart",
 """Labels that only contain a version."""
 
 
-def build_footprint(
+def build_footprint(  # noqa: PLR0913
     *,
     name: str,
     chart: str,

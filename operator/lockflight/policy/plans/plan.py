@@ -29,7 +29,7 @@ _HELM_RECORD: Final = "sh.helm.release."
 _HELM_TYPE: Final = "helm.sh/release.v1"
 
 
-def component_plan(
+def component_plan(  # noqa: PLR0913
     *,
     name: str,
     helm_release: str,
@@ -91,7 +91,7 @@ def component_plan(
     )
 
 
-def build_plan(
+def build_plan(  # noqa: PLR0913
     *,
     stack: str,
     environment: str,

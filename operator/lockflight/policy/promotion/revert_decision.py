@@ -40,7 +40,7 @@ def revert_is_requested(mode: DriftMode, row: DriftStatus, record: ChangeRequest
     return by_reviewer or (request is not None and request.drift == row.digest)
 
 
-def why_not_reverted(
+def why_not_reverted(  # noqa: PLR0913
     row: DriftStatus,
     target: TargetStatus,
     drift: Drift,

@@ -112,7 +112,7 @@ class Assessment:
         )
 
 
-async def assess(
+async def assess(  # noqa: PLR0913
     deps: Deps,
     release: Release,
     environment: Environment,
@@ -196,7 +196,7 @@ def _summary_by_cluster(assessments: Mapping[str, Assessment], unreachable: Coll
     return summary if len(summary) <= _SUMMARY else summary[: _SUMMARY - 1] + "…"
 
 
-async def _assess_target(
+async def _assess_target(  # noqa: PLR0913
     deps: Deps,
     release: Release,
     environment: Environment,

@@ -107,7 +107,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
     )
 
 
-async def with_plans(
+async def with_plans(  # noqa: PLR0913
     deps: Deps,
     change: ChangeRequest,
     release: Release | None,

@@ -126,7 +126,7 @@ def change_is_finished(change: ChangeRequest) -> bool:
     return phase is not ChangePhase.EXPIRED or change.status.observed_generation == change.metadata.generation
 
 
-async def record_use(
+async def record_use(  # noqa: PLR0913
     deps: Deps,
     change: ChangeRequest,
     promotion: Promotion,

@@ -4,7 +4,7 @@ Cached reads are good enough to show status and to wait. Before anything irrever
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from lockflight.api import reasons
@@ -447,7 +447,7 @@ async def _read_bound_target(
 
 
 async def _with_obstacles(
-    deps: Deps, snapshot: Snapshot, release: Release, plan: Planned, revisions: Sequence[Revision], *, fresh: bool
+    deps: Deps, snapshot: Snapshot, release: Release, plan: Planned, revisions: tuple[Revision, ...], *, fresh: bool
 ) -> Snapshot:
     """The snapshot with what may keep the plan from starting: immutable fields, the tool, and deleted data."""
     promotion = snapshot.promotion

@@ -54,7 +54,7 @@ from lockflight.workflow.runtime.keys import Index, target_value
 from lockflight.workflow.runtime.store import Place
 
 
-async def read_revisions(
+async def read_revisions(  # noqa: PLR0913
     deps: Deps,
     stack: str,
     environment: str,

@@ -97,7 +97,7 @@ async def _exclusive_target(deps: Deps, environment: Environment, target: Target
         yield reserved
 
 
-async def _revert_if_allowed(
+async def _revert_if_allowed(  # noqa: PLR0913
     deps: Deps,
     environment: Environment,
     effective: EffectiveEnvironment,
@@ -258,7 +258,7 @@ async def _remaining_drift(
     return describe_differences(drift.differences, drift.count) if isinstance(drift, Drift) else ""
 
 
-async def _roll_back_drifted(
+async def _roll_back_drifted(  # noqa: PLR0913
     deps: Deps,
     environment: Environment,
     effective: EffectiveEnvironment,

@@ -63,7 +63,7 @@ async def find_immutable_changes(
     return tuple(sorted(changes, key=lambda change: change.replacement in _NO_OBSTACLE))[:MAX_REPLACED]
 
 
-async def _check_component(
+async def _check_component(  # noqa: PLR0913
     deps: Deps,
     release: Release,
     planned: Planned,

@@ -56,7 +56,7 @@ CHART_UNAVAILABLE: Final = (
 _RELEASE_DIGESTS: Final = (release_digest, former_digests.release_digest)
 
 
-async def plan_for(
+async def plan_for(  # noqa: PLR0913
     deps: Deps,
     stack: str,
     release: Release,
@@ -120,7 +120,7 @@ class _Rendered:
     images: PlannedImages
 
 
-async def _make_plan(
+async def _make_plan(  # noqa: PLR0913
     deps: Deps,
     stack: str,
     release: Release,

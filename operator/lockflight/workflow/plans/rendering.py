@@ -66,7 +66,7 @@ EXAMPLE_SUFFIX: Final = ".example"
 """Suffix of the key in a Secret that contains example values in the same format, which are not secret."""
 
 
-def plan_part(
+def plan_part(  # noqa: PLR0913
     part: ChartComponent,
     *,
     release: Release,
@@ -123,7 +123,7 @@ def plan_part(
     )
 
 
-def footprint_of(
+def footprint_of(  # noqa: PLR0913
     part: ChartComponent,
     component: PlannedComponent,
     real: MergedValues,

@@ -147,7 +147,7 @@ def finished_status(
     )
 
 
-def progress_conditions(
+def progress_conditions(  # noqa: PLR0913
     status: PromotionStatus,
     succeeded: bool | None,  # noqa: FBT001
     reason: str,

@@ -83,7 +83,7 @@ class Planned:
     """By digest of the drift: the last check for fields that others have added."""
 
 
-def helm_job(
+def helm_job(  # noqa: PLR0913
     planned: Planned,
     component: PlannedComponent,
     release: Release,
