@@ -73,7 +73,7 @@ def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[
     was read already."""
     from pydantic import ValidationError
 
-    from lockflight.api.evidence import PULL_REQUEST, EvidenceWord
+    from lockflight.api.evidence import EvidenceWord
 
     if options.attestation and (options.junit or options.sarif or options.result):
         msg = "--attestation already contains the result: omit --junit, --sarif, and --result"
@@ -81,23 +81,8 @@ def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[
     read = _read_report(options)
     if signed is None and options.attestation:
         signed = read_attestation(options.attestation, options.kind)
-    kind = read.evidence.type if read else options.kind or (signed.kind if signed else None)
-    result = read.evidence.result if read else options.result or (signed.result if signed else None)
-    if kind is None or result is None:
-        msg = "no evidence given: use --junit, --sarif, or --attestation FILE, or --type with --result"
-        raise click.UsageError(msg)
-    if (result == "NotApplicable") != bool(options.role and result != "Withdrawn"):
-        msg = "--result NotApplicable is a waiver: it needs --role ROLE and --reason TEXT; no other result takes --role"
-        raise click.UsageError(msg)
-    if result == "NotApplicable" and not options.reason:
-        msg = "a waiver needs --reason TEXT"
-        raise click.UsageError(msg)
-    if (kind == PULL_REQUEST and result == "Passed") != bool(options.reviewers):
-        msg = f"--type {PULL_REQUEST} needs --reviewer NAME, and no other type takes it"
-        raise click.UsageError(msg)
-    if options.authors and kind != PULL_REQUEST:
-        msg = "--author is only for --type pull-request: omit it"
-        raise click.UsageError(msg)
+    kind, result = (read.evidence.type, read.evidence.result) if read else _stated(options, signed)
+    _check_options_fit(options, kind, result)
     fields = {
         "type": kind,
         "result": result,
@@ -116,6 +101,35 @@ def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[
     dumped = evidence.dump()
     dumped.pop("groups")
     return dumped, read.remark if read else None
+
+
+def _stated(options: EvidenceOptions, signed: Attestation | None) -> tuple[str, str]:
+    """Type and result without a report: from the options, or else from the attestation."""
+    kind = options.kind or (signed.kind if signed else None)
+    result = options.result or (signed.result if signed else None)
+    if kind is None or result is None:
+        msg = "no evidence given: use --junit, --sarif, or --attestation FILE, or --type with --result"
+        raise click.UsageError(msg)
+    return kind, result
+
+
+def _check_options_fit(options: EvidenceOptions, kind: str, result: str) -> None:
+    from lockflight.api.evidence import PULL_REQUEST
+
+    is_waiver = result == "NotApplicable"
+    if is_waiver != bool(options.role and result != "Withdrawn"):
+        msg = "--result NotApplicable is a waiver: it needs --role ROLE and --reason TEXT; no other result takes --role"
+        raise click.UsageError(msg)
+    if is_waiver and not options.reason:
+        msg = "a waiver needs --reason TEXT"
+        raise click.UsageError(msg)
+    needs_reviewers = kind == PULL_REQUEST and result == "Passed"
+    if needs_reviewers != bool(options.reviewers):
+        msg = f"--type {PULL_REQUEST} needs --reviewer NAME, and no other type takes it"
+        raise click.UsageError(msg)
+    if options.authors and kind != PULL_REQUEST:
+        msg = "--author is only for --type pull-request: omit it"
+        raise click.UsageError(msg)
 
 
 def _read_report(options: EvidenceOptions) -> ParsedEvidence | None:

@@ -135,42 +135,45 @@ def _grants_write_access(role: Manifest) -> bool:
 
 def findings(subjects: Sequence[SubjectRights], rules: Sequence[Manifest], stack: str) -> Iterator[str]:
     """Problems with the permissions, each with its solution."""
-    for row in subjects:
-        subject_name = f"{row.subject.kind} {row.subject.name}"
-        if row.wildcard:
-            yield (
-                f"{subject_name} has permissions through a wildcard, which includes everything except approving and "
-                "signing off; if this is not intended, list verbs and resources in its roles"
-            )
-            continue
-        decides = [deciding_rights for deciding_rights in row.rights if deciding_rights.verb in ("approve", "sign-off")]
-        creates = [right for right in row.rights if right.verb == "create" and right.resource != "changerequests"]
-        if decides and creates:
-            yield (
-                f"{subject_name} may {_listed(creates)} and {_listed(decides)}: separate these duties in "
-                f"people.releasers and people.approvers of the chart lockflight-stack for {stack}"
-            )
-        if decides and row.subject.kind == "ServiceAccount":
-            yield f"{subject_name} may {_listed(decides)}, which a service account must not do: remove it"
-        governs = [right for right in row.rights if right.verb == "govern"]
-        if governs and creates:
-            yield (
-                f"{subject_name} may {_listed(creates)} and {_listed(governs)}: people who release must not change the "
-                "rules: remove it from people.governors"
-            )
-    granted_names = {
-        right.name for row in subjects if not row.wildcard for right in row.rights if right.verb in DECIDING
-    }
+    for holder in subjects:
+        yield from _too_many_rights(holder, stack)
+    granted = [right for holder in subjects if not holder.wildcard for right in holder.rights]
+    granted_names = {right.name for right in granted if right.verb in DECIDING}
     for role in sorted({role for rule in rules for role in required_roles(rule.get("spec", {}))} - granted_names):
         yield (
             f"rules of {stack} require role {role}, which nobody has: add people to people.approvers.{role} or "
             f"people.signers.{role} of the chart lockflight-stack"
         )
-    attested = {right.name for one in subjects if not one.wildcard for right in one.rights if right.verb == "attest"}
+    attested = {right.name for right in granted if right.verb == "attest"}
     for kind in sorted(set(required_evidence(rules)) - attested):
         yield (
             f"environments of {stack} require evidence {kind}, which nobody may attest: add a pipeline to "
             f"people.attesters.{kind} of the chart lockflight-stack"
+        )
+
+
+def _too_many_rights(holder: SubjectRights, stack: str) -> Iterator[str]:
+    name = f"{holder.subject.kind} {holder.subject.name}"
+    if holder.wildcard:
+        yield (
+            f"{name} has permissions through a wildcard, which includes everything except approving and "
+            "signing off; if this is not intended, list verbs and resources in its roles"
+        )
+        return
+    decides = [right for right in holder.rights if right.verb in ("approve", "sign-off")]
+    creates = [right for right in holder.rights if right.verb == "create" and right.resource != "changerequests"]
+    governs = [right for right in holder.rights if right.verb == "govern"]
+    if decides and creates:
+        yield (
+            f"{name} may {_listed(creates)} and {_listed(decides)}: separate these duties in "
+            f"people.releasers and people.approvers of the chart lockflight-stack for {stack}"
+        )
+    if decides and holder.subject.kind == "ServiceAccount":
+        yield f"{name} may {_listed(decides)}, which a service account must not do: remove it"
+    if governs and creates:
+        yield (
+            f"{name} may {_listed(creates)} and {_listed(governs)}: people who release must not change the "
+            "rules: remove it from people.governors"
         )
 
 

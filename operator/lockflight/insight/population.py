@@ -55,25 +55,31 @@ def people_in(records: Sequence[AuditRecord]) -> tuple[str, ...]:
     change_specs = [spec for spec in specs if spec.subject.kind == "ChangeRequest"]
     ended = [spec.facts for spec in change_specs if spec.action is AuditAction.FINISHED]
     recorded_changes = [*ended, *(spec.facts.get("change") or {} for spec in applied)]
-    decided = [
-        {**spec.facts, "by": spec.by, "decision": _DECISIONS[spec.action]}
-        for spec in change_specs
-        if spec.action in _DECISIONS
-    ]
     starts = [spec for spec in specs if spec.action in (AuditAction.APPLIED, AuditAction.STARTED)]
-    last_version = ended[-1] if ended else decided[-1] if decided else {}
-    # If the starts are in the archive, the end of the change still says which approvals they had.
-    if counted := {index for use in last_version.get("usedBy") or () for index in use.get("approvals") or ()}:
-        decided = [each for each in decided if each.get("index") in counted]
     return _distinct_names(
         [
             *(facts.get("creator") for facts in recorded_changes),
             *(spec.by for spec in change_specs if spec.action is AuditAction.SUBMITTED),
         ],
-        _names(_approvals_of_starts(starts)) if starts else approvers({**last_version, "approvals": decided}),
+        _names(_approvals_of_starts(starts)) if starts else approvers(_last_version(change_specs, ended)),
         [spec.facts.get("creator") for spec in applied],
         [f"{spec.by} ({spec.facts.get('role')})" for spec in change_specs if spec.action is AuditAction.REVIEWED],
     )
+
+
+def _last_version(specs: Sequence[AuditRecordSpec], ended: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """The facts of a change as it ended, or else as it was last decided on, with its recorded decisions."""
+    decided = [
+        {**spec.facts, "by": spec.by, "decision": _DECISIONS[spec.action]}
+        for spec in specs
+        if spec.action in _DECISIONS
+    ]
+    versions = ended or decided
+    last = versions[-1] if versions else {}
+    # If the starts are in the archive, the end of the change still says which approvals they had.
+    if counted := {index for use in last.get("usedBy") or () for index in use.get("approvals") or ()}:
+        decided = [each for each in decided if each.get("index") in counted]
+    return {**last, "approvals": decided}
 
 
 def approvers(change: Mapping[str, Any]) -> tuple[str, ...]:

@@ -47,12 +47,16 @@ def judge(sources: Sequence[Source], fail_on: str = "error") -> Verdict:
         parts += [", ".join(f"{findings[level]} {level}" for level in reversed(LEVELS)), f"{fail_on} and above fail"]
     if len(reports) > 1 and (failed := [report.path.name for report in tests if report.totals.failed]):
         parts.append(f"failures are in {_some(failed)}")
-    read = {report.path for report in everything}
-    if left_out := sorted({path for source in sources for path in source.left_out} - read):
-        parts.append(f"left out on request: {_some([path.name for path in left_out])}")
-    if ignored := sorted({path for source in sources for path in source.ignored} - read):
-        parts.append(f"other files are ignored: {_some([path.name for path in ignored])}")
+    parts += _describe_unread(sources)
     return Verdict(not has_failed, _digest(reports), f"{name}: {'; '.join(parts)}")
+
+
+def _describe_unread(sources: Sequence[Source]) -> Iterator[str]:
+    read = {report.path for source in sources for report in source.reports}
+    if left_out := sorted({path for source in sources for path in source.left_out} - read):
+        yield f"left out on request: {_some([path.name for path in left_out])}"
+    if ignored := sorted({path for source in sources for path in source.ignored} - read):
+        yield f"other files are ignored: {_some([path.name for path in ignored])}"
 
 
 def _with_load_tests_judged(reports: Sequence[Report]) -> Iterator[Report]:

@@ -229,6 +229,13 @@ def _is_report(path: Path, formats: Collection[Format]) -> bool:
     if not head:
         # Tools create their report when they start, and write it when they end.
         return name.endswith((".json", ".jsonl", ".ndjson")) or (name.endswith(_TABLES) and Format.TESTS in formats)
+    _refuse_if_suspect(path, formats)
+    return False
+
+
+def _refuse_if_suspect(path: Path, formats: Collection[Format]) -> None:
+    """Raise ReportError if a file of no known format looks like a report, or like what is left of one."""
+    name = path.name.lower()
     if name.endswith(_DATA):
         text = decode(bounded.chunks(path, MAX_BYTES))
         if reason := suspicion(next(text, ""), text, formats, is_table=name.endswith(_TABLES)):
@@ -237,7 +244,6 @@ def _is_report(path: Path, formats: Collection[Format]) -> bool:
     if name.endswith(".json") and is_truncated_json(decode(bounded.chunks(path, MAX_BYTES))):
         msg = "it is truncated JSON, and may be the report of a run that was aborted"
         raise ReportError(msg)
-    return False
 
 
 def _may_contain_reports(archive: Path) -> bool:

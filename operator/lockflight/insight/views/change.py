@@ -316,29 +316,28 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
     if source:
         parts = [part for part in (source.repository, source.revision, source.branch, source.tag) if part]
         yield Fact("source", f"{' '.join(parts)}{' by ' + ', '.join(source.authors) if source.authors else ''}")
-    creator = release.metadata.creator or "an unknown user"
-    own = " (an author of this release)" if source and is_among(creator, source.authors, change_diff.persons) else ""
-    ignored = {
-        each.type
-        for each in release.spec.evidence
-        if any(row.message.startswith(f"evidence {each.type} does not count") for row in release.status.obstacles)
-    }
-    evidence = [
-        f"{e.type} {e.result} by {creator}{own}{', DOES NOT COUNT' if e.type in ignored else ''}"
-        for e in release.spec.evidence
-    ]
-    evidence += [f"{e.type} {e.result} by {e.by}" for e in release.status.evidence]
     if release.spec.replace:
         yield Fact("may replace", ", ".join(release.spec.replace))
     if release.spec.take_over:
         yield Fact("takes over", "objects that already run, where a component is deployed for the first time")
-    yield Fact("evidence", ", ".join(evidence) or "none")
+    yield Fact("evidence", ", ".join(_describe_evidence(release, change_diff.persons)) or "none")
     counted, exempt = change_diff.counted_evidence, change_diff.needs_no_evidence
     if accepted := [f"in {name}: {text}" for name, text in counted.items() if name not in exempt]:
         yield Fact("accepted evidence", "; ".join(accepted))
     yield Fact("passed", ", ".join(p.name for p in release.status.environments if p.signed) or "nothing yet")
     if change_diff.change.status.not_passed:
         yield Fact("not passed", change_diff.change.status.not_passed)
+
+
+def _describe_evidence(release: Release, persons: Persons) -> Iterator[str]:
+    creator, source = release.metadata.creator or "an unknown user", release.spec.source
+    own = " (an author of this release)" if source and is_among(creator, source.authors, persons) else ""
+    for claim in release.spec.evidence:
+        objection = f"evidence {claim.type} does not count"
+        is_ignored = any(obstacle.message.startswith(objection) for obstacle in release.status.obstacles)
+        yield f"{claim.type} {claim.result} by {creator}{own}{', DOES NOT COUNT' if is_ignored else ''}"
+    for attested in release.status.evidence:
+        yield f"{attested.type} {attested.result} by {attested.by}"
 
 
 def _replaced_failures(change_diff: ChangeDiff) -> Iterator[Fact]:

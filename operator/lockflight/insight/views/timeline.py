@@ -196,23 +196,38 @@ def _step(pipeline: Pipeline, stay: _Stay, reached: datetime | None, stage: Path
     promotion = (stay.setback.promotion if stay.setback else None) or stay.promotion
     status = promotion.status if promotion is not None else None
     requested = reached or (promotion.metadata.creation_timestamp if promotion is not None else None)
-    started = status.execution.started_at if status and status.execution else passage.deployed_at if passage else None
+    started = _started_at(promotion, passage)
     if state is not None and (state.tone is Tone.GOOD or promotion is None or not _is_open(promotion)):
-        passed = passage.signed_off_at if passage is not None and passage.signed else None
-        taken_back = stay.setback.at if stay.setback else None
-        ended = taken_back or passed or (status.finished_at if status else None) or started
+        ended = _ended_at(stay, promotion) or started
         return Step(name, state, ended, promotion=promotion, bars=_past(requested, started, ended))
     bars = _past(requested, started, now)
     if state is not None and status is not None and status.phase not in (None, Phase.WAITING, Phase.ON_HOLD):
         return Step(name, state, started, promotion=promotion, bars=bars, is_running=True)
     if stage is None or stage.start is None:
         return Step(name, state or _not_coming(pipeline, stage), promotion=promotion, bars=bars if promotion else ())
-    # The operator knows more than a person may read.
-    by_operator = status.forecast.earliest_start if status and status.forecast else None
-    start = max(stage.start, by_operator or now)
+    start = max(stage.start, _forecast_of_operator(promotion) or now)
     bars += (Bar("forecast", now if promotion else min(stage.reached or now, start), start),)
     state = state or _not_promoted(pipeline, stage)
     return Step(name, state, start, is_forecast=True, detail=_conditions(stage), promotion=promotion, bars=bars)
+
+
+def _started_at(promotion: Promotion | None, passage: Passage | None) -> datetime | None:
+    if promotion is not None and promotion.status.execution:
+        return promotion.status.execution.started_at
+    return passage.deployed_at if passage else None
+
+
+def _ended_at(stay: _Stay, promotion: Promotion | None) -> datetime | None:
+    """When the release was taken back, or else signed off, or else when its promotion ended."""
+    taken_back = stay.setback.at if stay.setback else None
+    passed = stay.passage.signed_off_at if stay.passage is not None and stay.passage.signed else None
+    return taken_back or passed or (promotion.status.finished_at if promotion else None)
+
+
+def _forecast_of_operator(promotion: Promotion | None) -> datetime | None:
+    """The operator knows more than a person may read."""
+    forecast = promotion.status.forecast if promotion is not None else None
+    return forecast.earliest_start if forecast else None
 
 
 def _past(requested: datetime | None, started: datetime | None, ended: datetime | None) -> tuple[Bar, ...]:

@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.reasons import CADENCE, SUCCEEDED
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
@@ -342,12 +342,10 @@ def _passenger(  # noqa: PLR0913
     place = content.name, release.metadata.name, environment
     fate = content.fates.of_release(*place)
     last_promotion = _decisive_promotion(promotions, fate)
-    phase = last_promotion.status.phase if last_promotion is not None else None
+    status = last_promotion.status if last_promotion is not None else PromotionStatus()
+    changes = [change for change in content.changes if _covers(change, release, environment)]
 
     def passenger(standing: Standing, why: str, told: Fate | None = None, **more: Any) -> Passenger:
-        setbacks = content.fates.setbacks(*place)
-        change = last_promotion.status.change if last_promotion is not None else None
-        change = change or next((c.metadata.name for c in content.changes if _covers(c, release, environment)), None)
         return Passenger(
             content.name,
             spec.application,
@@ -355,52 +353,58 @@ def _passenger(  # noqa: PLR0913
             release.metadata.name,
             standing,
             why,
-            change=change,
+            change=status.change or next((change.metadata.name for change in changes), None),
             promotion=last_promotion,
             fate=told,
-            earlier=tuple(each for each in setbacks if told is None or each.ended_by is not told.ended_by),
+            earlier=_other_setbacks(content.fates.setbacks(*place), told),
             **more,
         )
 
-    if last_promotion is not None and phase in _DEPLOYED:
-        deployed_at = last_promotion.status.deployed_at
-        if deployed_at is not None and (row.name == train.name or deployed_at < train.production_until):
-            if fate is not None and not _simply_runs(fate):
-                why = fate.explain(load_time_zone(calendar.spec.time_zone))
-                return passenger(_AFTERWARDS.get(fate.state, Standing.LIVE), why, fate, start=deployed_at)
-            waits = (
-                f"; {last_promotion.status.waits_for}"
-                if phase is not Phase.SUCCEEDED and last_promotion.status.waits_for
-                else ""
-            )
-            return passenger(Standing.LIVE, f"runs in {environment}{waits}", start=deployed_at)
-        return passenger(Standing.MISSED, f"went to {environment} with a later train", start=deployed_at)
-    if phase is not None and phase.executing:
+    if status.phase in _DEPLOYED:
+        deployed_at = status.deployed_at
+        if deployed_at is None or (row.name != train.name and deployed_at >= train.production_until):
+            return passenger(Standing.MISSED, f"went to {environment} with a later train", start=deployed_at)
+        return passenger(*_since_deployment(calendar, environment, status, fate), start=deployed_at)
+    if status.phase is not None and status.phase.executing:
         return passenger(Standing.DEPLOYING, f"is being deployed to {environment}")
     path = forecast_path(content.gates, release, environment, now)
     forecast = partial(passenger, path=path, start=path.start)
-    changes = [change for change in content.changes if _covers(change, release, environment)]
     tasks = tuple(TrainTasks(calendar, train, content.gates, release, path, changes).find())
-    # For these, no deadline is left.
-    without_deadlines = tuple(replace(task, by=None) for task in tasks)
     if row.name != train.name or now >= train.production_until:
         later_train = f"; it is on train {row.name} now" if row.name != train.name else ""
         why = f"did not start in time{later_train}"
-        return forecast(Standing.MISSED, why, tasks=without_deadlines)
-    failed = (
-        find(last_promotion.status.conditions, SUCCEEDED)
-        if last_promotion is not None and phase in _UNSUCCESSFUL
-        else None
-    )
-    if failed is not None:
+        return forecast(Standing.MISSED, why, tasks=_without_deadlines(tasks))
+    if status.phase in _UNSUCCESSFUL and (failed := find(status.conditions, SUCCEEDED)) is not None:
         told = fate if fate is not None and fate.ended_by is last_promotion else None
         return forecast(Standing.AT_RISK, f"the last attempt failed: {failed.message}", told, tasks=tasks)
     if path.start is None or path.start >= train.production_until:
-        return forecast(Standing.AT_RISK, _obstacle(path, train), tasks=without_deadlines)
+        return forecast(Standing.AT_RISK, _obstacle(path, train), tasks=_without_deadlines(tasks))
     if not tasks:
         return forecast(Standing.READY, "nothing is missing")
-    standing = Standing.AT_RISK if any(task.late for task in tasks) else Standing.ON_TRACK
-    return forecast(standing, "", tasks=tasks)
+    return forecast(_standing_with(tasks), "", tasks=tasks)
+
+
+def _since_deployment(
+    calendar: ReleaseCalendar, environment: str, status: PromotionStatus, fate: Fate | None
+) -> tuple[Standing, str, Fate | None]:
+    """How a release that went with the train stands, why, and the fate that this tells."""
+    if fate is not None and not _simply_runs(fate):
+        return _AFTERWARDS.get(fate.state, Standing.LIVE), fate.explain(load_time_zone(calendar.spec.time_zone)), fate
+    waits = f"; {status.waits_for}" if status.phase is not Phase.SUCCEEDED and status.waits_for else ""
+    return Standing.LIVE, f"runs in {environment}{waits}", None
+
+
+def _other_setbacks(setbacks: Iterable[Fate], told: Fate | None) -> tuple[Fate, ...]:
+    return tuple(each for each in setbacks if told is None or each.ended_by is not told.ended_by)
+
+
+def _without_deadlines(tasks: Iterable[Task]) -> tuple[Task, ...]:
+    """For a release that will not make the train."""
+    return tuple(replace(task, by=None) for task in tasks)
+
+
+def _standing_with(tasks: Iterable[Task]) -> Standing:
+    return Standing.AT_RISK if any(task.late for task in tasks) else Standing.ON_TRACK
 
 
 def _decisive_promotion(promotions: Sequence[Promotion], fate: Fate | None) -> Promotion | None:

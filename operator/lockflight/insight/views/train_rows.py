@@ -65,8 +65,8 @@ def _applications(
 def _lines(row: Passenger, zone: ZoneInfo, now: datetime, holders: Holders) -> Iterator[tuple[str, str, str]]:
     next_tasks = [task for task in row.tasks if task.now] or list(row.tasks[:1])
     if row.why or not next_tasks:
-        since = f" ({'since' if row.start <= now else 'starts'} {at(row.start, zone)})" if row.start else ""
-        yield f"{row.why}{'' if next_tasks or row.fate else since}" or "-", "-", "-"
+        start = "" if next_tasks or row.fate else _start_in_parentheses(row.start, zone, now)
+        yield f"{row.why}{start}" or "-", "-", "-"
     for fate in row.earlier:
         yield f"earlier: {fate.explain(zone)}", "-", "-"
     for task in sorted(next_tasks, key=lambda task: (task.by is None, task.by or now)):
@@ -76,8 +76,15 @@ def _lines(row: Passenger, zone: ZoneInfo, now: datetime, holders: Holders) -> I
     later = [task for task in row.tasks if task not in next_tasks]
     if later:
         environments = ", ".join(dict.fromkeys(task.environment for task in later))
+        noun = "steps" if len(later) > 1 else "step"
         yield (
-            f"later: {len(later)} more step{'s' * (len(later) > 1)} in {environments}",
+            f"later: {len(later)} more {noun} in {environments}",
             ", ".join(dict.fromkeys(task.waiting_for.who for task in later)),
             "-",
         )
+
+
+def _start_in_parentheses(start: datetime | None, zone: ZoneInfo, now: datetime) -> str:
+    if start is None:
+        return ""
+    return f" ({'since' if start <= now else 'starts'} {at(start, zone)})"
