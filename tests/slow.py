@@ -67,7 +67,6 @@ EXCEPT = ("tests/e2e/test_main_job.py",)
 """Modules that stay in ``make test`` although a pattern matches."""
 
 CORE = (
-    "tests/e2e/test_backup.py",
     "tests/e2e/test_clusters.py",
     "tests/e2e/test_drift.py",
     "tests/e2e/test_emergency.py",

@@ -149,6 +149,9 @@ class Actions(Events):
             facts.accepts_drift = True
             accepted = [{"environment": PRODUCTION, "drift": each} for each in digests]
             return await self.edit_change(change, acceptDrift=accepted[:1])
+        running = {version for each in self.model.targets.values() for version in each.runs.values()}
+        if "CannotEvaluate" in reasons and (lost := [each for each in sorted(running) if not self._release(each)]):
+            return await self.recreate_release(lost[0])
         if "ReleaseHeld" in reasons:
             return await self.hold_release(self.model.promotions[promotion].version, held=False)
         if "ApprovalsMissing" in reasons:

@@ -83,7 +83,7 @@ async def test_nothing_starts_until_a_release_names_the_data(world: FakeWorld) -
     assert await _binding(world, await _deploy(world, "1.1.0")) == (reasons.DELETES_DATA, message)
     assert await world.running("integration") == {"app": "1.0.0"}
     obstacles = (await world.status("Release", "payments-1.1.0"))["obstacles"]
-    assert obstacles == [{"environments": ["integration"], "gate": "Binding", "message": message}]
+    assert obstacles == [{"environments": ["integration"], "gate": "Binding", "message": message, "waits": True}]
 
     named = await _deploy(world, "1.1.1", deleteData=UPLOADS)
     assert await world.phase(named) == "Succeeded"

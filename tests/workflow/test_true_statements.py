@@ -18,7 +18,8 @@ async def test_why_says_what_runs_after_an_automatic_rollback():
     world.prometheus.report(0.2)
     await world.minutes(2)
     shown = await type_in(world, why, "jo")
-    assert shown.startswith(f"{name}: Failed its watch period")
+    assert shown.startswith(f"{name}: Rolled back after it had succeeded")
+    assert "Rolled back automatically at 10:01: It failed its watch period" in shown
     assert "now payments-1.0.0 runs in integration" in shown
     assert ("and is verified" in shown, "follows" in shown) == (False, False)
 
