@@ -447,3 +447,16 @@ def test_a_hotfix_skips_an_environment_once_although_two_ways_lead_to_it() -> No
     found = verdict(reasons.ORDER, s)
     assert found.open
     assert "skipped system-test, integration as a hotfix" in found.message
+
+
+def test_an_approval_that_is_not_processed_yet_is_not_called_missing() -> None:
+    incident = {"id": "INC-77", "severity": "Sev1", "openedAt": ONE_HOUR_AGO}
+    emergency = says(hotfix=None, type="Emergency", incident=incident)
+    for approvals, reason in (
+        (emergency.status.approvals, "the latest decision on emergency chg-7 is still being processed"),
+        ((), "emergency chg-7 is not approved"),
+    ):
+        unseen = emergency.with_fields(status=emergency.status.with_fields(approvals=approvals, observed=()))
+        found = hotfix_status(entering(hotfix_changes=(unseen,)), NOW)
+        assert found is not None
+        assert (found.counts, found.reason) == (False, reason)

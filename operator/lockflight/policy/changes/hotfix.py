@@ -211,11 +211,13 @@ def _confirmed_by_emergency(s: Snapshot, change: ChangeRequest) -> HotfixStatus:
         approved is not None
         and approved.status == "True"
         and approved.observed_generation == change.metadata.generation
-        and len(status.observed) == len(status.approvals)
         and not any(entry.decision == "Rejected" for entry in status.approvals)
     )
     if not set(change.spec.environments) & s.production_environments:
         return HotfixStatus(counts=False, reason=f"emergency {name} is not for an environment of tier Production")
+    if len(status.observed) != len(status.approvals):
+        # Gate ChangeControl counts the approvals itself, so it may be open before the change's status says so.
+        return HotfixStatus(counts=False, reason=f"the latest decision on emergency {name} is still being processed")
     if not is_approved:
         return HotfixStatus(counts=False, reason=f"emergency {name} is not approved")
     return HotfixStatus(counts=True, reason=f"emergency {name} is approved")
