@@ -282,7 +282,8 @@ class RecordedChange:
             "environment": self.environment,
             "tier": self.tier,
             "application": self.application,
-            "what": self.what,
+            # Programs read the version from this.
+            "what": f"version {spec.facts.get('version')}" if self.kind is RecordedKind.ROLLBACK else self.what,
             "change": self.change,
             "type": self.type,
             "by": list(self.by),
@@ -489,7 +490,7 @@ class _Context:
             environment=environment,
             tier=facts.get("tier") or self._tiers.at(spec, environment),
             application=str(facts.get("application", "")),
-            what=f"version {facts.get('version')}",
+            what=self._describe_version(record),
             change=facts.get("changeName"),
             type=change.get("type"),
             by=(str(facts["creator"]),) if facts.get("creator") else ("operator",),
@@ -502,6 +503,14 @@ class _Context:
             fate=self._fates.of(record),
             freezes=_freezes_of_start(spec),
         )
+
+    def _describe_version(self, start: AuditRecord) -> str:
+        """The version of a rollback is the one that it returns to, not the one that it withdraws."""
+        version = start.spec.facts.get("version")
+        if start.spec.facts.get("action") != Action.ROLLBACK:
+            return f"version {version}"
+        before = self._fates.version_before(start)
+        return f"back to version {version}" + (f" from {before}" if before not in (None, version) else "")
 
     def _activity(self, record: AuditRecord) -> Iterator[RecordedChange]:
         spec, facts = record.spec, record.spec.facts

@@ -35,6 +35,7 @@ class RecordedFates:
         self._verified: dict[tuple[str, str], AuditRecordSpec] = {}
         self._back_outs: dict[str, AuditRecordSpec] = {}
         self._fates: dict[str, Fate] = {}
+        self._before: dict[str, list[AuditRecord]] = {}
         by_place: dict[tuple[object, ...], list[AuditRecord]] = {}
         self._lost: dict[tuple[str, object], AuditRecordSpec] = {}
         """By stack and namespace: the last restore that did not know what runs there."""
@@ -58,12 +59,19 @@ class RecordedFates:
         """What became of what it brought. None for a removal, and if a failure or a running promotion leaves doubt."""
         return self._fates.get(start.metadata.name)
 
+    def version_before(self, start: AuditRecord) -> str | None:
+        """The version that was there when it started; None if the records leave doubt."""
+        versions = {str(each.spec.facts.get("version")) for each in self._before.get(start.metadata.name, ())}
+        return versions.pop() if len(versions) == 1 else None
+
     def _follow(self, starts: Iterable[AuditRecord]) -> None:
         """The starts in one place."""
         earlier: list[AuditRecord] = []
         may_run: list[AuditRecord] = []
         for start in starts:
             action = start.spec.facts.get("action")
+            if action == Action.ROLLBACK:
+                self._before[start.metadata.name] = list(may_run)
             if back_out := self._backed_out(start.spec):
                 self._fates[start.metadata.name] = back_out
                 continue

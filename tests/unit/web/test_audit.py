@@ -213,3 +213,15 @@ def test_a_pack_says_where_its_records_do_not_reach_beyond_its_period(tmp_path, 
 )
 def test_a_pack_needs_one_whole_period_or_none(tmp_path, wrong: tuple[str, ...]) -> None:
     assert run(FakeApi(), "audit", "export", *wrong, "--to", str(tmp_path / "pack")).exit_code == 2
+
+
+def test_the_overview_says_where_a_rollback_went_and_how_often_an_emergency_was_used() -> None:
+    manifests = deepcopy(payments())
+    *_, deployment, rollback = (each["spec"]["facts"] for each in manifests if each["spec"]["action"] == "Applied")
+    deployment |= {key: rollback[key] for key in ("change", "changeName")}
+    overview = run(FakeApi(*manifests), "audit", "overview", "2026-Q4", "--format", "md").stdout
+    assert "| Emergency changes | 2 uses of 1 change: 1 deployment, 1 rollback |" in overview
+    assert f"| back to version {rollback['version']} from {deployment['version']} |" in overview
+    records = map(AuditRecord.model_validate, manifests)
+    *_, last = recorded_changes(records, NOW - timedelta(days=365), NOW + timedelta(days=365))
+    assert last.row()["what"] == f"version {rollback['version']}", "as before, for programs"

@@ -126,7 +126,7 @@ def _summary(
     unproven = completeness.headline or "not proven: see Completeness"
     return facts(
         ("Exceptions", sum(len(kind.entries) for kind in exceptions)),
-        *((kind.title.capitalize(), len(kind.entries)) for kind in exceptions),
+        *((kind.title.capitalize(), _count(kind, changes)) for kind in exceptions),
         ("Changes", count_by_kind(changes)),
         *by_type,
         ("Deployments without a change", sum(each.change is None for each in deployments) or None),
@@ -134,6 +134,17 @@ def _summary(
         ("Records complete", "yes" if completeness.is_proven else unproven),
         ("Company-wide rules complete", "not proven: see Changed rules" if shared and shared.findings else None),
     )
+
+
+def _count(exceptions: ExceptionList, changes: Sequence[RecordedChange]) -> int | str:
+    """The length of the list. Emergency changes are listed once for each use, so their own number may be lower."""
+    if exceptions.key != "emergencies":
+        return len(exceptions.entries)
+    uses = [each for each in changes if each.type == ChangeType.EMERGENCY]
+    distinct = len({each.change_uid or each.change_key for each in uses})
+    if distinct == len(uses):
+        return distinct
+    return f"{len(uses)} uses of {distinct} {'change' if distinct == 1 else 'changes'}: {count_by_kind(uses)}"
 
 
 def _findings(findings: Sequence[Finding]) -> Block | None:
