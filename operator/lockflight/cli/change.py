@@ -273,7 +273,7 @@ def _external(text: str) -> ExternalRef:
 @activity_options
 @environments_option
 @click.option("--title", help="Title, on one line. [default: APPLICATION VERSION to ENVIRONMENT]")
-@click.option("--reason", help="Reason. [default: that the release is ready]")
+@click.option("--reason", help="Reason. [default: that the release is to be deployed]")
 @click.option(
     "--assessment", help="Risk assessment: what could go wrong, and how that was checked. Required for a normal change."
 )

@@ -41,6 +41,7 @@ def test_a_draft_is_filled_from_the_release_and_its_target() -> None:
     assert result.exit_code == 0, result.output
     spec = api.objects["ChangeRequest", STACK, "payments-2.4.0-production"]["spec"]
     assert spec["title"] == "payments 2.4.0 to production"
+    assert spec["reason"] == "payments-2.4.0 is to be deployed to production, which requires a change."
     assert spec["rollbackPlan"]["strategy"] == "HelmRollback"
     assert "risk" not in spec
     assert "risk: Medium" in result.stdout

@@ -213,7 +213,7 @@ def draft_change(
     return ChangeRequestSpec(
         type=ChangeType.STANDARD if pattern else ChangeType.NORMAL,
         title=f"{name} {version} to {environment}"[:256],
-        reason=f"{release.metadata.name} is ready for {environment}, which requires a change.",
+        reason=f"{release.metadata.name} is to be deployed to {environment}, which requires a change.",
         release_ref=Ref(name=release.metadata.name),
         environments=(environment,),
         standard_change_ref=Ref(name=pattern) if pattern else None,
