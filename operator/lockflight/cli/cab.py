@@ -113,7 +113,7 @@ def _show(items: view.Agenda, now: datetime) -> None:
         output.heading("Rules and standard changes to approve")
         for rule in items.rules:
             output.line(f"{view.rule_name(rule)}: {rule.status.approvals_summary or 'no approvals yet'}", 2)
-            for difference in view.rule_differences(rule):
+            for difference in view.describe_rule_differences(rule):
                 output.line(difference, 4)
 
 

@@ -14,7 +14,7 @@ from lockflight.insight.documents.model import Document, Facts, clean, document,
 from lockflight.insight.views.brief import history_beside_topics
 from lockflight.insight.views.change import conflicts, coverage_rows, dump_history, freezes, schedule_of, subject
 from lockflight.insight.views.drift import running_now
-from lockflight.insight.views.rule import rejection_of
+from lockflight.insight.views.rule import changed_settings, rejection_of
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
@@ -158,6 +158,12 @@ def rule_differences(rule: Rule) -> tuple[str, ...]:
     return ("new: the whole rule has to be approved, which lockflight rule approve shows",)
 
 
+def describe_rule_differences(rule: Rule) -> tuple[str, ...]:
+    """``rule_differences`` for people, in the words of ``lockflight rule approve``."""
+    settings = changed_settings(rule) if rule.status.approved_spec is not None else ()
+    return tuple(map(str, settings)) or rule_differences(rule)
+
+
 def _fields(spec: Mapping[str, Any], prefix: str) -> Iterator[str]:
     for name, value in spec.items():
         text = ", ".join(map(str, value)) if isinstance(value, list | tuple) else value
@@ -287,7 +293,7 @@ def agenda_document(items: Agenda, now: datetime, stacks: str) -> Document:
         (c.metadata.name, c.spec.title, subject(c), why_to_review(c, now, zone, items.all_rules))
         for c in items.to_review
     ]
-    rules = [(rule_name(r), r.status.approvals_summary, "; ".join(rule_differences(r))) for r in items.rules]
+    rules = [(rule_name(r), r.status.approvals_summary, "; ".join(describe_rule_differences(r))) for r in items.rules]
     return document(
         f"Change advisory board: agenda for {items.day:%Y-%m-%d}",
         f"{stacks}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}",
