@@ -1,5 +1,7 @@
 """Commands say what is so now, and what they do not know."""
 
+import re
+
 import pytest
 
 from lockflight.api import reasons
@@ -19,7 +21,7 @@ async def test_why_says_what_runs_after_an_automatic_rollback():
     await world.minutes(2)
     shown = await type_in(world, why, "jo")
     assert shown.startswith(f"{name}: Rolled back after it had succeeded")
-    assert "Rolled back automatically at 10:01: It failed its watch period" in shown
+    assert re.search(r"Rolled back automatically on 2026-12-01 at \d\d:01 \S+: It failed its watch period", shown)
     assert "now payments-1.0.0 runs in integration" in shown
     assert ("and is verified" in shown, "follows" in shown) == (False, False)
 

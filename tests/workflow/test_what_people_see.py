@@ -15,7 +15,7 @@ from lockflight.policy.calendar.schedule import build_schedule
 from lockflight.policy.environments.fates import Fates
 from lockflight.web.objects import Objects
 from lockflight.writers import markdown
-from tests.unit.cli.fakes import FakeApi, data, run
+from tests.unit.cli.fakes import FakeApi, data, obj, run
 from tests.workflow.test_fates import act, deployed
 from tests.workflow.test_waves import approved
 from tests.workflow.world import ROOT, FakeWorld
@@ -103,6 +103,16 @@ async def test_commands_calendar_and_change_record_tell_a_rollback():
 
     record = markdown.write(change_record(changes[0], read_material(listed, "payments", ROOT, now, zone)))
     assert words in record.replace("\\", "").partition("Request")[0], "in the summary"
+
+
+async def test_board_and_why_tell_a_rollback_in_the_time_zone_of_the_calendar():
+    world = await deployed("1.0.0")
+    await approved(world, "1.1.0", strategy="HelmRollback")
+    await act(world, "Rollback", "1.0.0", "chg-1.1.0")
+    api = FakeApi(*manifests(world), obj("ReleaseCalendar", "east", {"timeZone": "America/New_York"}))
+    api.objects["Environment", "payments", "production"]["spec"]["calendarRef"] = {"name": "east"}
+    for command in (("board",), ("why", "payments-1.1.0-production")):
+        assert "Rolled back by jo on 2026-12-01 at 04:00 EST" in run(api, *command).stdout
 
 
 async def test_programs_still_read_that_no_evidence_is_required_and_people_do_not():

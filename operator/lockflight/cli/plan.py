@@ -68,7 +68,7 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
         _headline(path, environment, role_holders, zone)
     for name in (stage.environment for stage in path.stages):
         for fate in fates.setbacks(app.namespace, path.release, name):
-            output.line(f"in {name}: {fate.explain(zone, app.now())}", 2)
+            output.line(f"in {name}: {fate.explain(zone)}", 2)
     click.echo()
     _timeline(path, zone)
     for stage in path.stages:

@@ -26,14 +26,14 @@ from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 
 
-def zone_of_stack(app: App, root: str | None = None) -> ZoneInfo | None:
+def zone_of_stack(app: App, root: str | None = None, stack: str | None = None) -> ZoneInfo | None:
     """The time zone of the calendar that production follows; None if there is none, or if it cannot be read."""
-    root = root or app.root
+    root, stack = root or app.root, stack or app.namespace
     rules: list[AnyObject] = []
-    for model, namespace in product((Environment, ReleaseCalendar), dict.fromkeys((app.namespace, root))):
+    for model, namespace in product((Environment, ReleaseCalendar), dict.fromkeys((stack, root))):
         with suppress(CliError):
             rules += list_all(app, model, namespace)
-    calendars = calendars_of_production(StackObjects(app.namespace, root, rules, app.now()))
+    calendars = calendars_of_production(StackObjects(stack, root, rules, app.now()))
     return zone_of_calendars(calendars) if calendars else None
 
 

@@ -134,7 +134,7 @@ def _show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool 
             click.echo()
         if not is_one_stack:
             output.heading(stack.name)
-        _show_board(app, stack)
+        _show_board(app, stack, root)
     note_missing_operator(app, root)
 
 
@@ -164,6 +164,7 @@ def status(app: App, name: str | None, *, all_namespaces: bool, root: str) -> No
         _explain_named(app, name, root, everything=False)
 
 
+_SIGNS = {"→": "is being promoted", "?": "is deployed, but its promotion is still open"}
 _CLUSTER_HEADERS = ("cluster", "stack", "environment", "application", "release")
 _UNREADABLE_HEADERS = ("kind", "namespace", "name", "problem")
 
@@ -205,7 +206,15 @@ def _cluster_rows(stacks: Sequence[Stack]) -> list[list[str]]:
     return [[cluster or "the hub", *cells] for cluster, *cells in sorted(rows, key=lambda row: row[0])]
 
 
-def _show_board(app: App, stack: Stack) -> None:
+def _note_signs(stack: Stack) -> None:
+    """Explain the signs that occur in the cells."""
+    texts = [part.text for cell in stack.cells().values() for part in cell.parts]
+    meanings = [f"{sign} {meaning}" for sign, meaning in _SIGNS.items() if any(sign in text for text in texts)]
+    if meanings:
+        output.note(f"({'; '.join(meanings)})")
+
+
+def _show_board(app: App, stack: Stack, root: str) -> None:
     names = [e.metadata.name for e in stack.environments]
     cells = stack.cells()
     rows = [
@@ -213,12 +222,14 @@ def _show_board(app: App, stack: Stack) -> None:
         for each in stack.applications
     ]
     output.show_table(output.table(["application", *names], rows))
+    _note_signs(stack)
     if not rows:
         output.note(f"no releases yet: create one with {create_release_command(stack.name)}")
-    for index, ((application, environment), fate) in enumerate(stack.setbacks().items()):
-        if not index:
-            click.echo()
-        output.line(f"{application} {fate.version} in {environment}: {fate.describe(None, app.now())}")
+    if setbacks := stack.setbacks():
+        zone = zone_of_stack(app, root, stack.name)
+        click.echo()
+        for (application, environment), fate in setbacks.items():
+            output.line(f"{application} {fate.version} in {environment}: {fate.describe(zone)}")
     listed = by_name((*stack.moving, *stack.turned_away))
     if listed:
         click.echo()
@@ -236,6 +247,7 @@ def _show_board(app: App, stack: Stack) -> None:
         output.note(f"for details and next steps: {app.command_in(stack.name, 'why PROMOTION')}")
 
 
+_LONG_MESSAGE = 80
 _COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
 
 
@@ -316,10 +328,11 @@ def _dead_ends(app: App, release: str, root: str) -> list[DeadEnd]:
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
     fates, zone = read_fates(app), zone_of_stack(app, root)
     output.heading(promotion_view.title(current, fates.of_promotion(current)))
-    for text in since_then(current, fates, zone, app.now()):
+    gates = promotion_view.gates(current, zone, everything=everything)
+    for text in since_then(current, fates, zone):
         output.line(text, 2)
     for text in (*promotion_view.summary(current, _environment_of(app, current)), *describe_tools(current)):
-        output.line(text, 2)
+        output.line(_without_repetition(text, gates), 2)
     if current.status.phase is Phase.AWAITING_SIGN_OFF:
         role = promotion_view.role_to_sign_off(current)
         output.line(f"next: {app.command(f'sign-off {current.metadata.name} --role {role}')}", 2)
@@ -332,17 +345,23 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
     for series in measurements.series_of(current):
         _show_section(f"Metrics: {series.title}", measurements.details(series, zone, last=None if everything else 10))
     # Gates only matter before the deployment starts.
-    gates = promotion_view.gates(current, zone, everything=everything)
     _show_gates("Closed", [g for g in gates if g.closed])
     if not everything and (unjudged := promotion_view.waiting_for_cluster(current)):
         _show_section("Checked when the cluster is back", [", ".join(unjudged)])
     _show_gates(
         "Open" if current.status.execution is None else "Open when it started", [g for g in gates if not g.closed]
     )
-    _show_section("Forecast", promotion_view.forecast(current, zone))
+    _show_section("Forecast", (_without_repetition(text, gates) for text in promotion_view.forecast(current, zone)))
     _show_path_ahead(app, current)
     if not (current.status.phase and current.status.phase.final):
         note_missing_operator(app, root)
+
+
+def _without_repetition(text: str, gates: Iterable[promotion_view.GateView]) -> str:
+    """The text with a reference in place of each long message that is shown with its closed gate."""
+    for gate in (each.gate for each in gates if each.closed and len(each.gate.message) > _LONG_MESSAGE):
+        text = text.replace(f"{gate.name}: {gate.message}", f"gate {gate.name}, listed under Closed")
+    return text
 
 
 def _environment_of(app: App, promotion: Promotion) -> Environment | None:

@@ -15,7 +15,7 @@ from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME, AnyObject, Kind
-from lockflight.api.promotion import Promotion
+from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.schema import MOST_LEVELS, TOO_DEEP
@@ -32,6 +32,8 @@ from lockflight.operations.errors import (
 )
 from lockflight.operations.manifests import SIGNED, Manifest, creator_annotations, edit_patch, last_edit, manifest
 from lockflight.operations.session import Session
+
+_MAX_NAMED = 5
 
 T = TypeVar(
     "T",
@@ -114,17 +116,25 @@ def get(app: Session, model: type[T], name: str) -> T:
         similar = _similar_names(app, kind, name)
         if not similar:
             raise
-        msg = f"{error}; {app.namespace} has {', '.join(similar)}"
+        more = f", and {len(similar) - _MAX_NAMED} more" if len(similar) > _MAX_NAMED else ""
+        msg = f"{error}; {app.namespace} has {', '.join(similar[:_MAX_NAMED])}{more}"
         raise NotFoundError(msg) from error
 
 
 def _similar_names(app: Session, kind: Kind, name: str) -> Sequence[str]:
-    """At most five names in the namespace, the most similar one first; none if they cannot be listed."""
+    """The names in the namespace, if they can be listed: a near match, open promotions, then the most similar ones."""
     try:
-        names = [str(item["metadata"]["name"]) for item in app.api.list(kind, app.namespace)]
+        items = {str(item["metadata"]["name"]): item for item in app.api.list(kind, app.namespace)}
     except CliError:
         return ()
-    return get_close_matches(name, names, n=5, cutoff=0)
+    by_similarity = get_close_matches(name, items, n=len(items) or 1, cutoff=0)
+    near_match = get_close_matches(name, by_similarity[:1], cutoff=0.9)
+    open_promotions = [each for each in by_similarity if kind is kind_of(Promotion) and not _has_ended(items[each])]
+    return list(dict.fromkeys((*near_match, *open_promotions, *by_similarity)))
+
+
+def _has_ended(promotion: Manifest) -> bool:
+    return any(phase.final and phase == (promotion.get("status") or {}).get("phase") for phase in Phase)
 
 
 def list_all(app: Session, model: type[T], namespace: str | None, selector: str | None = None) -> Sequence[T]:

@@ -459,3 +459,35 @@ def test_unreadable_objects_are_reported_and_skipped() -> None:
     assert "2.4.0" in found.stdout
     assert "skipped: Release deep is nested more than 128 levels deep" in found.stderr
     assert "skipped: Release payments-9.9.9 cannot be read" in found.stderr
+
+
+def test_the_board_explains_only_the_signs_that_it_shows() -> None:
+    api = FakeApi(*CHAIN, release("2.4.0"))
+    assert "promot" not in run(api, "board").stderr
+    api.put(promotion("2.4.0", "production", "OnHold"))
+    assert "(→ is being promoted)\n" in run(api, "board").stderr
+    api.put(promotion("2.4.0", "uat", "AwaitingSignOff"))
+    assert "(→ is being promoted; ? is deployed, but its promotion is still open)\n" in run(api, "board").stderr
+
+
+def test_why_prints_the_long_message_of_a_gate_once() -> None:
+    message = "payments-2.4.0 is on train 2026.13: it may enter tier UAT from 2026-12-01 09:00 until 2026-12-08 17:00"
+    waiting = promotion(
+        "2.4.0",
+        "uat",
+        gates=[_gate("Cadence", "Waiting", "TrainNotDue", message)],
+        forecast={"waitingFor": [{"who": "clock", "what": f"Cadence: {message}"}]},
+        **_ended("Waiting", f"Cadence: {message} (also closed: Soak)"),
+    )
+    shown = run(FakeApi(waiting), "why", "payments-2.4.0-uat").stdout
+    assert shown.count(message) == 1
+    assert "waits for time to pass: gate Cadence, listed under Closed\n" in shown
+
+
+def test_an_unknown_name_lists_open_promotions_first_and_counts_the_rest() -> None:
+    ended = [promotion(f"1.{minor}.0", "uat", "Succeeded") for minor in range(7)]
+    api = FakeApi(*ended, promotion("2.4.0", "production", "Waiting"))
+    message = run(api, "why", "payments").stderr
+    assert "payments has payments-2.4.0-production, " in message
+    assert ", and 3 more" in message
+    assert "payments has payments-1.3.0-uat, payments-2.4.0-production" in run(api, "why", "payments-1.3-uat").stderr

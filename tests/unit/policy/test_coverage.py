@@ -106,3 +106,4 @@ def test_a_further_attempt_over_another_version_still_covers_what_the_first_one_
     covers = coverage_of_target(builders.world(releases_by_name=releases), used)
     assert covers is not None
     assert (covers.since, covers.versions) == (("2.1.0", "2.3.1"), ("2.4.0", "2.3.1", "2.2.0"))
+    assert describe_versions(covers) == "2.4.0, 2.3.1, 2.2.0 (since 2.1.0)"

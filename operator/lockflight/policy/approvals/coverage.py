@@ -256,7 +256,9 @@ def _is_version(text: str) -> bool:
 def describe_versions(covers: Coverage) -> str:
     """Such as ``1.2.0, 1.1.0 (since 1.0.0)``."""
     shown, more = covers.versions[:10], len(covers.versions[10:]) + covers.more_versions
-    since = f"since {', '.join(covers.since)}" if covers.since else "nothing ran there before"
+    # A version that runs in one place is still brought to another that is further behind.
+    bases = [version for version in covers.since if version not in covers.versions] or covers.since
+    since = f"since {', '.join(bases)}" if bases else "nothing ran there before"
     return f"{', '.join(shown)}{f' and {more} more' if more else ''} ({since})"
 
 
