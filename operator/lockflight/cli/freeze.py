@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 import click
 
-from lockflight.api.common import ChangeType, Tier
+from lockflight.api.common import ChangeType, RoleCount, Tier
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow, Override
 from lockflight.api.kinds import ENVIRONMENT, FREEZE_WINDOW, RELEASE
@@ -17,6 +17,7 @@ from lockflight.cli.objects import create, edit, first_problem, list_all, parse
 from lockflight.cli.options import complete_environments, complete_releases, parse_moment
 from lockflight.insight.views.wording import when
 from lockflight.operations.freezes import (
+    approvals_for_lifting,
     freeze_spec,
     hold_release,
     lift_freeze,
@@ -158,15 +159,34 @@ def lift(app: App, name: str, reason: str) -> None:
     If the freeze has an override, it stays in force until those approvals are given for lifting it.
     """
     lifted, is_changed = lift_freeze(app, name, reason)
+    window = parse(FreezeWindow, lifted)
     if not is_changed:
         output.show_object(app, lifted, FREEZE_WINDOW.plural, "unchanged")
+        _note_how_to_approve(app, name, window.status.missing_approvals or ())
         return
-    needed = parse(FreezeWindow, lifted).spec.override
-    roles = ", ".join(f"{need.count} {need.role}" for need in needed.approvals) if needed else ""
-    result = f"will be lifted once approved by {roles}: see status.howToApprove" if needed else "lifted"
+    override, governance = window.spec.override, window.status.governance
+    result = "lifted"
+    if override:
+        result = f"will be lifted once approved by {_people(override.approvals)}"
+    elif governance:
+        result = "lifted, but that needs approval"
     output.show_object(app, lifted, FREEZE_WINDOW.plural, result)
-    for other in still_covering(app, parse(FreezeWindow, lifted)):
+    if governance:
+        output.note(
+            f"! environments whose rules need approval are closed until {_people(governance.approvals)} approve this"
+        )
+    _note_how_to_approve(app, name, approvals_for_lifting(window))
+    for other in still_covering(app, window):
         output.note(f"! {other} still covers the same, until {other.local_time(other.span.end)}")
+
+
+def _people(needs: Sequence[RoleCount]) -> str:
+    return ", ".join(f"{need.count} {need.role}" for need in needs)
+
+
+def _note_how_to_approve(app: App, name: str, needs: Sequence[RoleCount]) -> None:
+    for need in needs:
+        output.note(f"to approve it, others run: {app.command(f'rule approve lffw/{name} --role {need.role}')}")
 
 
 def _zone(name: str | None, *, needed: bool) -> tuple[ZoneInfo, str]:

@@ -8,7 +8,7 @@ from typing import Final
 
 from pydantic import ValidationError
 
-from lockflight.api.common import Meta, Tier, listed
+from lockflight.api.common import Meta, RoleCount, Tier, listed
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import Exempt, FreezeWindow, FreezeWindowSpec, OnRunning, Override, Selector
 from lockflight.api.kinds import FREEZE_WINDOW, RELEASE
@@ -24,6 +24,7 @@ from lockflight.operations.objects import (
 )
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import calendars_of_stack, objects_in_root
+from lockflight.policy.approvals.required import merge_role_counts
 from lockflight.policy.calendar.freezes import ActiveFreeze, describe_frozen_train, freeze_key, frozen_trains, is_lifted
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime
@@ -181,6 +182,11 @@ def _calendars(app: Session, environments: Sequence[Environment]) -> Sequence[Re
     if app.namespace == app.root:
         return list_all(app, ReleaseCalendar, app.root)
     return calendars_of_stack(app, None, app.root, environments)
+
+
+def approvals_for_lifting(freeze: FreezeWindow) -> tuple[RoleCount, ...]:
+    """Who has to approve a lift: those who can override the freeze and, as for any edit of a rule, its governance."""
+    return merge_role_counts([each.approvals for each in (freeze.spec.override, freeze.status.governance) if each])
 
 
 def lift_freeze(app: Session, name: str, reason: str) -> tuple[Manifest, bool]:

@@ -151,3 +151,28 @@ def test_a_lifted_freeze_keeps_its_reason() -> None:
     assert run(api, "freeze", "lift", "f", "--reason", "over").stdout.endswith("lifted\n")
     assert run(api, "freeze", "lift", "f", "--reason", "again").stdout.endswith("unchanged\n")
     assert api.objects["FreezeWindow", STACK, "f"]["spec"]["lift"] == {"reason": "over"}
+
+
+@pytest.mark.parametrize(
+    ("options", "is_governed", "said", "roles"),
+    [
+        ((), False, "f lifted", []),
+        ((), True, "f lifted, but that needs approval", ["cab"]),
+        (("--override", "cto"), False, "f will be lifted once approved by 1 cto", ["cto"]),
+        (("--override", "cto"), True, "f will be lifted once approved by 1 cto", ["cab", "cto"]),
+    ],
+)
+def test_a_lift_says_who_has_to_approve_it_and_how(
+    options: tuple[str, ...], *, is_governed: bool, said: str, roles: list[str]
+) -> None:
+    api = FakeApi()
+    run(api, *NOW_, "--name", "f", *options)
+    if is_governed:
+        _only(api)["status"] = {"governance": {"approvals": [{"role": "cab", "count": 2}]}}
+    result = run(api, "freeze", "lift", "f", "--reason", "over")
+    assert result.stdout.endswith(f"{said}\n")
+    assert ("are closed until 2 cab approve this" in result.stderr) is is_governed
+    command = "lockflight -n payments rule approve lffw/f --role "
+    assert sorted(line.partition(command)[2] for line in result.stderr.splitlines() if command in line) == roles
+    _only(api)["status"] = {"missingApprovals": [{"role": "cab", "count": 1}]}
+    assert f"{command}cab" in run(api, "freeze", "lift", "f", "--reason", "again").stderr

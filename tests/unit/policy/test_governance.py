@@ -94,6 +94,7 @@ def test_missing_approvals_are_listed_with_the_command_to_approve() -> None:
     found = rules(governed(here=FIVE[-1]))
     assert (found.reason, found.open) == ("RuleApprovalsMissing", False)
     assert "Environment payments/production needs 2 approvals from board" in found.message
+    assert "lockflight -n payments rule approve lfenv/production --role board ;" in found.message
     digest = rule_digest(FIVE[-1], UPSTREAM)
     assert found.message.endswith(
         "kubectl patch lfenv production -n payments --subresource=status --type=json -p "

@@ -307,6 +307,18 @@ async def test_whoever_cannot_lift_a_freeze_is_told_before_declaring_it(api: Kub
     assert "You cannot lift it yourself" not in (await show(await opened("jo"), "/freeze?stack=payments")).text
 
 
+async def test_lifting_a_governed_freeze_says_that_it_needs_approval(api: KubeApi, opened: Open) -> None:
+    jo = await opened("jo")
+    assert "needs approval" not in (await show(jo, LIFT)).text
+    freeze = deepcopy(api.objects["FreezeWindow", "ledger", "audit"])
+    freeze["status"]["governance"] = {"approvals": [{"role": "cab", "count": 2}]}
+    api.put(freeze)
+    text = (await show(jo, LIFT)).text
+    assert "Lifting needs approval. Until then, environments whose rules need approval are closed." in text
+    assert "lockflight -n ledger rule approve lffw/audit --role cab" in text
+    assert "closed until that is approved" in (await show(jo, "/calendar?sent=lifted-unapproved")).text
+
+
 async def test_actions_are_offered_only_to_those_who_may_take_them(opened: Open) -> None:
     async def offered(who: str) -> set[str]:
         browser = await opened(who)

@@ -10,6 +10,7 @@ from lockflight.api import reasons
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.identities import NO_IDENTITIES, Identities
+from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.analysis.rules import invalid_queries
@@ -106,8 +107,18 @@ class RuleStatus:
     @property
     def approve_command(self) -> str:
         """The kubectl command that approves the current version."""
+        return how_to_approve(self.rule, self._next_role, self.digest)
+
+    @property
+    def review_command(self) -> str:
+        """The command that shows what has changed, and asks whether to approve it."""
+        meta, kind = self.rule.metadata, BY_NAME[self.rule.kind].short
+        return f"lockflight -n {meta.namespace} rule approve {kind}/{meta.name} --role {self._next_role}"
+
+    @property
+    def _next_role(self) -> str:
         roles = [role for role, _ in self.count.missing_roles()] or [need.role for need in self.count.needs]
-        return how_to_approve(self.rule, roles[0], self.digest)
+        return roles[0]
 
 
 def rule_digest(rule: RuleObject, promotes_from: Sequence[str] | None = None) -> str:
@@ -222,11 +233,12 @@ def _unapproved_rule(inputs: GateInput) -> Verdict | None:
     if not lacking:
         return None
     rejected = any(row.count.rejected_by for row in lacking)
-    commands = [f"{row.approve_command}" for row in lacking if not row.count.rejected_by and row.rule.metadata.creator]
+    approvable = [row for row in lacking if not row.count.rejected_by and row.rule.metadata.creator][:_COMMANDS]
     text = "; ".join(row.missing for row in lacking)
     message = f"environment {inputs.effective.name} is closed until its current rules are approved: {text}"
-    if commands:
-        message += ": " + " ; ".join(commands[:_COMMANDS])
+    if approvable:
+        message += ": approvers run " + " ; ".join(row.review_command for row in approvable)
+        message += " ; or: " + " ; ".join(row.approve_command for row in approvable)
     return waiting(
         reasons.RULES_REJECTED if rejected else reasons.RULE_APPROVALS_MISSING,
         message,

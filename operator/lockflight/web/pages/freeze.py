@@ -39,6 +39,7 @@ _TYPING_TIME: Final = timedelta(minutes=10)
 _TIERS: Final = tuple(
     (tier.value, "System test" if tier is Tier.SYSTEM_TEST else tier.value) for tier in reversed(Tier)
 )
+_CLOSED_UNTIL_APPROVED: Final = "Lifting needs approval. Until then, environments whose rules need approval are closed."
 _EXEMPT: Final = ((ChangeType.EMERGENCY.value, "Emergency changes"), (ChangeType.STANDARD.value, "Standard changes"))
 
 
@@ -216,11 +217,13 @@ async def _lift_form(visit: Visit, values: Values) -> Form:
 
     def prepare(app: PageSession) -> Action:
         freeze = get(app, FreezeWindow, name)
-        override, affected = freeze.spec.override, freeze.status.affected
+        needs, affected = freezes.approvals_for_lifting(freeze), freeze.status.affected
 
         def write(app: PageSession, values: Values) -> str:
             freezes.lift_freeze(app, name, values.get("reason"))
-            return visit.link("calendar", sent="lifting" if override else "lifted")
+            if freeze.spec.override:
+                return visit.link("calendar", sent="lifting")
+            return visit.link("calendar", sent="lifted-unapproved" if needs else "lifted")
 
         if freeze.spec.lift is not None or freeze.status.phase is FreezePhase.ENDED:
             refusal = (
@@ -236,13 +239,13 @@ async def _lift_form(visit: Visit, values: Values) -> Form:
                 Line("These promotions start as soon as their other gates are open.", detail=_named(affected))
             )
         others = [_still_covers(visit, other) for other in freezes.still_covering(app, freeze)]
-        needs = override.approvals if override else ()
+        closes = [Line(_CLOSED_UNTIL_APPROVED)] if freeze.status.governance else []
         form = Form(
             title=f"Lift the freeze “{shorten(freeze.spec.reason, 80, placeholder=' …')}”",
             back=back,
             button="Lift the freeze",
             fields=fields,
-            warnings=others,
+            warnings=[*closes, *others],
             happens=happens,
             missing=[
                 Line(
