@@ -79,10 +79,33 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
 def ran_before(app: Session, target: Environment, running: TargetStatus) -> Release:
     """The previous verified release. Raises CliError if there is none."""
     name, deployed = target.metadata.name, earlier_releases(app, target, running)
-    if not deployed:
-        msg = f"no verified release of {running.application} ran in {name} before {running.release}"
-        raise CliError(msg, advice="choose one with --to")
-    return deployed[0]
+    if deployed:
+        return deployed[0]
+    which = "verified release" if _has_had_other_release(app, target, running) else "release"
+    msg = f"no {which} of {running.application} ran in {name} before {running.release}"
+    for_change = " --reason WHY --assessment RISK" if requires_change(target) else ""
+    remove = app.command(f"remove {running.application} --env {name}")
+    raise CliError(
+        f"{msg}, so there is nothing to go back to", advice=f"deploy a fix, or remove it with {remove}{for_change}"
+    )
+
+
+def _has_had_other_release(app: Session, target: Environment, running: TargetStatus) -> bool:
+    """Whether the deployment of another release has ever begun there."""
+    # A release remembers where it ran after its promotion is deleted.
+    has_run = any(
+        release.spec.application == running.application
+        and release.metadata.name != running.release
+        and any(each.name == target.metadata.name for each in release.status.environments)
+        for release in list_all(app, Release, app.namespace)
+    )
+    return has_run or any(
+        promotion.spec.environment_ref.name == target.metadata.name
+        and promoted_application(promotion) == running.application
+        and promotion.spec.release_ref.name != running.release
+        and promotion.status.execution is not None
+        for promotion in list_all(app, Promotion, app.namespace)
+    )
 
 
 def earlier_releases(app: Session, target: Environment, running: TargetStatus) -> list[Release]:

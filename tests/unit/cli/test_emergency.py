@@ -160,6 +160,19 @@ def test_rollback_needs_a_release_that_ran_before() -> None:
     assert "no verified release of payments ran in production before payments-2.4.0" in result.stderr
 
 
+@pytest.mark.parametrize("command", [BACK, ("rollback", "payments", "--env", "production")])
+def test_a_first_deployment_can_only_be_removed(command: tuple[str, ...]) -> None:
+    production = environment("production", "Production", "2.4.0", changeControl=CONTROL)
+    server = FakeApi(production, release("2.4.0"), proof("2.4.0"), promotion("2.4.1", "production"))
+    result = run(server, *command)
+    assert (result.exit_code, server.writes) == (1, [])
+    assert result.stderr == (
+        "error: no release of payments ran in production before payments-2.4.0, so there is nothing to go back to: "
+        "deploy a fix, or remove it with lockflight -n payments remove payments --env production "
+        "--reason WHY --assessment RISK\n"
+    )
+
+
 def test_a_change_with_the_same_name_and_other_content_is_an_error() -> None:
     server = api()
     run(server, *BACK, clock=assessed(server))
