@@ -172,6 +172,7 @@ DEMO_PEOPLE = (
     Person("ines", ("incident",)),
     Person("gus", ("lockflight-break-glass",)),
     Person("robot-ci", ("robots",)),
+    Person("audra", ("auditors",)),
 )
 """The people in the demo, and in every cluster started with `lockflight dev up`."""
 

@@ -18,6 +18,7 @@ from lockflight.insight.audit import join_chains
 from lockflight.insight.views.audit import Checked, Observed, check_chain
 from lockflight.operations.errors import (
     CliError,
+    ForbiddenError,
     UnreachableError,
 )
 from lockflight.operations.objects import first_problem, list_all
@@ -82,7 +83,11 @@ def records(
 def _in_cluster(app: Session, root: str) -> tuple[dict[str, list[AuditRecord]], list[Finding]]:
     chains: dict[str, list[AuditRecord]] = defaultdict(list)
     unreadable: list[Finding] = []
-    for item in app.api.list(AUDIT_RECORD, root):
+    try:
+        items = app.api.list(AUDIT_RECORD, root)
+    except ForbiddenError as error:
+        raise ForbiddenError(error.problem, advice="auditors get it with the ClusterRole lockflight-auditor") from error
+    for item in items:
         name = str(item["metadata"]["name"])
         try:
             record = AuditRecord.model_validate(item)

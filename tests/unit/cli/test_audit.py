@@ -9,7 +9,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject, record_name
 from lockflight.cli.client import Manifest
-from lockflight.cli.commands import CliError
+from lockflight.cli.commands import CliError, ForbiddenError
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
 from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, change, data, promotion, run
 
@@ -279,3 +279,21 @@ def test_everything_found_about_one_unauthorized_change_is_one_row() -> None:
     assert row["what"] == (
         "Deployment app: spec.replicas is 4; Deployment app: was written by gus; Namespace payments: emergency access"
     )
+
+
+def test_whoever_may_not_read_the_trail_is_told_the_role_of_auditors() -> None:
+    class Developer(FakeApi):
+        def list(self, kind: Any, namespace: str | None, selector: str | None = None) -> Any:
+            if kind.name == "AuditRecord":
+                raise ForbiddenError("forbidden")
+            return super().list(kind, namespace, selector)
+
+    result = run(Developer(), "audit", "overview")
+    assert (result.exit_code, "ClusterRole lockflight-auditor" in result.stderr) == (1, True)
+
+
+def test_an_empty_default_quarter_leads_to_the_current_one() -> None:
+    assert run(FakeApi(), "audit", "overview").stderr.endswith(" audit overview 2026-Q4\n")
+    options = ("--tier", "all", "--time-zone", "Europe/Berlin")
+    assert run(FakeApi(), "audit", "overview", *options).stderr.endswith(f" 2026-Q4 {' '.join(options)}\n")
+    assert "current one" not in run(FakeApi(), "audit", "overview", "2026-Q3").stderr

@@ -212,9 +212,23 @@ def overview(
         msg = "give either a quarter, or --from and --to"
         raise click.UsageError(msg)
     begin, finish = parse_period(start, end) if start and end else quarter_period(quarter, app.now(), zone)
-    report = audit_report(app, root, view.Scope(begin, finish, chosen_tier(tier)), archive).overview(zone)
+    report = audit_report(app, root, view.Scope(begin, finish, chosen_tier(tier)), archive)
     period = quarter or period_text(begin, finish, zone)
-    deliver(app, report, delivery, zone, period=period, signatures=OVERVIEW_SIGNATURES)
+    deliver(app, report.overview(zone), delivery, zone, period=period, signatures=OVERVIEW_SIGNATURES)
+    if not (quarter or start or report.changes):
+        _note_current_quarter(app, tier, zone)
+
+
+def _note_current_quarter(app: App, tier: str, zone: ZoneInfo) -> None:
+    today = app.now().astimezone(zone)
+    quarter = f"{today.year}-Q{(today.month + 2) // 3}"
+    options = [
+        *([f"--tier {tier}"] if tier != Tier.PRODUCTION.value else []),
+        *([f"--time-zone {zone.key}"] if zone.key != "UTC" else []),
+        *([f"--root-namespace {app.chosen_root}"] if app.chosen_root else []),
+    ]
+    command = " ".join([app.command_in(app.chosen_namespace, f"audit overview {quarter}"), *options])
+    output.note(f"no changes were found in the last complete quarter; for the current one, run {command}")
 
 
 def _note_left_out(unreadable: Sequence[Finding]) -> None:
