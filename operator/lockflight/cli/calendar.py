@@ -17,7 +17,7 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, local_zone_name, pass_app
-from lockflight.cli.commands import CliError, Command, NotFoundError
+from lockflight.cli.commands import CliError, Command, ForbiddenError, NotFoundError
 from lockflight.cli.objects import list_all
 from lockflight.cli.options import root_option
 from lockflight.cli.rights import RoleHolders
@@ -76,10 +76,8 @@ def calendar(
     after = month_view.month_after(first, count or (_FEED_MONTHS if file is not None else 1))
     since, until = month_view.midnight(first, zone), month_view.midnight(after, zone)
     freezes = [*list_all(app, FreezeWindow, app.namespace), *objects_in_root(app, FreezeWindow, root)]
-    changes = [
-        *list_all(app, ChangeRequest, app.namespace),
-        *(c for c in objects_in_root(app, ChangeRequest, root) if bulk.includes_stack(c, app.namespace)),
-    ]
+    bulk_changes = _bulk_changes(app, root)
+    changes = [*list_all(app, ChangeRequest, app.namespace), *(bulk_changes or ())]
     schedule = build_schedule(calendars, freezes, changes, since, until, app.now())
     if any(change.spec.schedule and change.status.used_by for change in changes):
         schedule = month_view.with_setbacks(schedule, changes, read_fates(app), zone)
@@ -95,6 +93,20 @@ def calendar(
         if not calendars:
             output.note("no environment here follows a ReleaseCalendar: name one in its spec.calendarRef")
         _show_month(app, schedule, zone, first, after)
+    if bulk_changes is None:
+        output.note(f"changes for several stacks at once are shown only to those who may read them in {root}")
+
+
+def _bulk_changes(app: App, root: str) -> list[ChangeRequest] | None:
+    """The bulk changes that include the stack; None if the person may not read them, as is usual for developers."""
+    try:
+        changes = list_all(app, ChangeRequest, root) if root != app.namespace else ()
+    except ForbiddenError:
+        return None
+    except CliError as error:
+        output.note(f"skipped objects of kind ChangeRequest in {root}: {error.format_message()}")
+        return []
+    return [change for change in changes if bulk.includes_stack(change, app.namespace)]
 
 
 def _zone(name: str | None, calendars: Sequence[ReleaseCalendar]) -> ZoneInfo:

@@ -348,7 +348,10 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
 
     def show() -> None:
         output.heading(f"{rule_object.kind} {meta.namespace}/{meta.name}")
-        output.line(f"created by {meta.creator or '?'}, edited by {', '.join(sorted(meta.editors)) or 'nobody'}", 2)
+        # The creator is never listed among the editors.
+        editors = ", ".join(sorted(meta.editors)) or "nobody else"
+        is_edited = bool(meta.editors) or meta.generation > 1
+        output.line(f"created by {meta.creator or '?'}{f', edited by {editors}' if is_edited else ''}", 2)
         for approval in status.approvals:
             output.line(
                 f"{approval.role}: {approval.choice} by {approval.by or '?'}, generation {approval.generation or '?'}",

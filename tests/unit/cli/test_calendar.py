@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from lockflight.cli.commands import ForbiddenError
 from tests.unit.cli.fakes import DIGEST, FakeApi, data, environment, obj, run
 from tests.unit.cli.icalendar import plain, read
 
@@ -274,3 +275,16 @@ def test_the_icalendar_file_can_be_written_to_standard_output(api: FakeApi) -> N
 def test_a_calendar_file_that_cannot_be_written_is_reported(api: FakeApi, tmp_path: Path) -> None:
     result = run(api, "calendar", "--ics", str(tmp_path / "missing" / "releases.ics"))
     assert (result.exit_code, "cannot be written: No such file or directory" in result.stderr) == (1, True)
+
+
+def test_a_developer_is_told_at_the_end_that_bulk_changes_are_not_shown(api: FakeApi) -> None:
+    class Developer(FakeApi):
+        def list(self, kind: Any, namespace: str | None, selector: str | None = None) -> Any:
+            if (kind.name, namespace) == ("ChangeRequest", ROOT):
+                raise ForbiddenError("forbidden")
+            return super().list(kind, namespace, selector)
+
+    result = run(Developer(*api.objects.values()), "calendar", "2026-12")
+    assert (result.exit_code, "skipped" in result.output) == (0, False)
+    assert result.output.endswith(f"shown only to those who may read them in {ROOT}\n")
+    assert "shown only" not in run(api, "calendar", "2026-12").output

@@ -67,6 +67,15 @@ def test_the_rule_and_its_editors_are_shown_before_the_question() -> None:
     assert not api.writes
 
 
+@pytest.mark.parametrize(("generation", "said"), [(1, "created by eve"), (2, "created by eve, edited by nobody else")])
+def test_a_rule_that_only_its_creator_has_written(generation: int, said: str) -> None:
+    api = _api("Environment", observedGeneration=generation)
+    metadata = {"generation": generation, "annotations": {"lockflight.dev/creator": "eve"}}
+    api.objects["Environment", STACK, "main"]["metadata"] |= metadata
+    result = run(api, "rule", "approve", "lfenv/main", "--role", "cab", stdin="n\n", terminal=True)
+    assert f"  {said}\n" in result.stdout
+
+
 @pytest.mark.parametrize("status", [{"planDigest": None}, {"observedGeneration": 1}])
 def test_a_rule_that_was_not_processed_yet_cannot_be_decided(status: dict[str, Any]) -> None:
     result = run(_api("Environment", **status), "rule", "approve", "lfenv/main", "--role", "cab", "-y")
