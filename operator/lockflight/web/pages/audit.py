@@ -124,9 +124,12 @@ def _link(visit: Visit, query: trail.Query, *file: str, **changed: str) -> str:
 def _command(query: trail.Query) -> str:
     scope = query.scope
     tier = f" --tier {scope.tier}" if scope.tier else ""
-    options = f"--from {query.first_day} --to {query.last_day}{tier}"
-    commands = (f"lockflight -n {shlex.quote(stack)} audit population {options}" for stack in scope.stacks)
-    return "\n".join(commands) or f"lockflight audit population {options}"
+    first, last = query.first_day, query.last_day
+    commands = (
+        f"lockflight -n {shlex.quote(stack)} audit population --from {first} --to {last}{tier}"
+        for stack in scope.stacks
+    )
+    return "\n".join(commands) or f"lockflight audit population --from {first} --to {last}{tier}"
 
 
 async def _enter(visit: Visit) -> None:
