@@ -20,6 +20,7 @@ from lockflight.cli.objects import wait_for
 from lockflight.cli.options import DURATION, ROOT, RoleType, comment_option, unresolved_root_option, yes_option
 from lockflight.cli.process_options import ROLES, company_from
 from lockflight.cli.process_sources import (
+    InvalidFileError,
     Roles,
     Source,
     contradictions,
@@ -211,7 +212,7 @@ def _read_files(paths: Sequence[str], root: str, helm: str | None) -> list[Sourc
     sources = [parse_source(name, text, root, helm) for name, text in read_texts(paths).items()]
     if paths and not any(source.rules or source.rbac for source in sources):
         msg = f"{', '.join(paths)} has no rules: name the folder that lockflight process init FOLDER --team NAME wrote"
-        raise click.UsageError(msg)
+        raise InvalidFileError(msg)
     return sources
 
 

@@ -62,6 +62,9 @@ def _teams(texts: Sequence[str], root: str) -> dict[str, list[str]]:
     teams: dict[str, list[str]] = {}
     for text in texts:
         team, has_applications, listed = text.partition("=")
+        if "," in team or "=" in listed:
+            msg = f"--team {text} names several teams: repeat --team for each, as in --team cards --team loans=api,web"
+            raise click.UsageError(msg)
         applications = list(dict.fromkeys(listed.split(","))) if has_applications else [team]
         for name in (team, *applications):
             try:

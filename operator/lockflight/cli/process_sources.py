@@ -6,11 +6,12 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 import click
-from pydantic import ValidationError
+from pydantic import BaseModel, ValidationError
 
 from lockflight.api.common import GROUP, STACK_LABEL, Manifest
 from lockflight.api.environment import Environment
@@ -26,7 +27,7 @@ from lockflight.cli.stack import render_stack
 from lockflight.insight.process.conflicts import Finding, Holder
 from lockflight.insight.process.rules import RULE_MODELS, Rule, RuleKey, key_of, name_of
 from lockflight.memory import files
-from lockflight.operations.errors import ForbiddenError
+from lockflight.operations.errors import USAGE, CliError, ForbiddenError
 from lockflight.policy.plans.values_file import decode_text
 from lockflight.policy.plans.yaml import YamlError, read_document, read_documents
 
@@ -39,6 +40,12 @@ _BINDING_KINDS: Final = ("ClusterRoleBinding", "RoleBinding")
 _BOARDS: Final = {"cab": "lockflight-cab", "emergencyCab": "lockflight-emergency-cab"}
 """The ClusterRoles behind ``people`` and ``roles`` in the values of the chart lockflight."""
 _RELEASERS: Final = "lockflight-release-manager"
+
+
+class InvalidFileError(CliError):
+    """A file cannot be used. The command line is right, so its usage is not shown."""
+
+    exit_code = USAGE
 
 
 @dataclass(slots=True)
@@ -77,7 +84,7 @@ def _subjects(binding: Manifest) -> set[tuple[str, str]]:
 
 
 def read_texts(paths: Sequence[str]) -> dict[str, bytes]:
-    """The YAML files in these files and folders, by path. Raises click.UsageError."""
+    """The YAML files in these files and folders, by path. Raises InvalidFileError."""
     texts = {}
     for given in paths:
         path = Path(given)
@@ -89,7 +96,7 @@ def read_texts(paths: Sequence[str]) -> dict[str, bytes]:
                 texts |= {str(file): files.read(file, _MAX_BYTES) for file in found}
         except OSError as error:
             msg = f"{error.filename or given} cannot be read: {error.strerror}"
-            raise click.UsageError(msg) from error
+            raise InvalidFileError(msg) from error
     return texts
 
 
@@ -103,7 +110,7 @@ def _yaml_files(folder: Path) -> Iterator[Path]:
 def parse_source(name: str, content: bytes, root: str, helm: str | None) -> Source:
     """The manifests or chart values in a file. Without ``helm``, values of stacks are left out.
 
-    Raises click.UsageError if it is invalid, or if Helm is missing.
+    Raises InvalidFileError if it is invalid, or if Helm is missing.
     """
     source = Source(name)
     try:
@@ -112,10 +119,10 @@ def parse_source(name: str, content: bytes, root: str, helm: str | None) -> Sour
                 _add(source, manifest)
     except YamlError as error:
         msg = f"{name} is not valid YAML{f', line {error.line}' if error.line else ''}: {error}"
-        raise click.UsageError(msg) from error
+        raise InvalidFileError(msg) from error
     except (AttributeError, KeyError, TypeError) as error:
         msg = f"{name} has an object with a missing field, or one of the wrong type: {error}"
-        raise click.UsageError(msg) from error
+        raise InvalidFileError(msg) from error
     source.can_be_applied &= name != STANDARD_INPUT
     return source
 
@@ -137,7 +144,7 @@ def _manifests(source: Source, document: Any, root: str, helm: str | None) -> Se
         is_installed = shutil.which(helm) is not None
         problem = error.format_message() if is_installed else f"{helm} was not found: install Helm, or give --helm"
         msg = f"{source.name}: {problem}"
-        raise click.UsageError(msg) from error
+        raise InvalidFileError(msg) from error
 
 
 def _boards(values: Mapping[str, Any]) -> Iterator[Manifest]:
@@ -156,7 +163,7 @@ def _add(source: Source, manifest: Manifest) -> None:
     if kind in (*_ROLE_KINDS, *_BINDING_KINDS):
         if kind in _BINDING_KINDS and not _is_valid_binding(manifest):
             msg = f"{source.name}: {kind} {metadata['name']}: its roleRef and each subject need a kind and a name"
-            raise click.UsageError(msg)
+            raise InvalidFileError(msg)
         source.rbac[kind, metadata.get("namespace", ""), metadata["name"]] = manifest
     elif kind == "Namespace" and STACK_LABEL in (labels := metadata.get("labels") or {}):
         source.namespaces[metadata["name"]] = labels[STACK_LABEL]
@@ -164,7 +171,7 @@ def _add(source: Source, manifest: Manifest) -> None:
         rule = _parse_rule(source.name, manifest)
         if key_of(rule) in source.rules:
             msg = f"{source.name} has {name_of(rule)} twice: remove one"
-            raise click.UsageError(msg)
+            raise InvalidFileError(msg)
         source.rules[key_of(rule)] = rule
 
 
@@ -180,13 +187,39 @@ def _parse_rule(file: str, manifest: Manifest) -> Rule:
     kind = manifest["kind"]
     if kind not in _RULE_KINDS:
         msg = f"{file}: there is no kind {kind}: rules are {', '.join(_RULE_KINDS)}"
-        raise click.UsageError(msg)
+        raise InvalidFileError(msg)
     try:
         rule: Rule = _RULE_KINDS[kind].model_validate({**manifest, "status": {}})
     except ValidationError as error:
-        msg = f"{file}: {kind} {(manifest.get('metadata') or {}).get('name', '')}: {first_problem(error)}"
-        raise click.UsageError(msg) from error
+        problem = _unknown_field(_RULE_KINDS[kind], error) or first_problem(error)
+        msg = f"{file}: {kind} {(manifest.get('metadata') or {}).get('name', '')}: {problem}"
+        raise InvalidFileError(msg) from error
     return rule
+
+
+def _unknown_field(model: type[BaseModel], error: ValidationError) -> str | None:
+    """The first field that does not exist, with the nearest one that does; None if all exist."""
+    path = next((each["loc"] for each in error.errors() if each["type"] == "extra_forbidden"), None)
+    if path is None:
+        return None
+    fields = _fields_of(model)
+    for part in path[:-1]:
+        # The other parts are indexes of lists, and keys of maps.
+        if isinstance(part, str) and part in fields:
+            fields = _fields_of(fields[part])
+    names = {name.lower(): name for name in fields}
+    nearest = get_close_matches(str(path[-1]).lower(), names, n=1)
+    advice = f"did you mean {names[nearest[0]]}?" if nearest else "remove it, or check its indentation"
+    return f"{'.'.join(map(str, path))}: there is no such field: {advice}"
+
+
+def _fields_of(annotation: Any) -> dict[str, Any]:
+    """The types of the fields of the models in a type, by their names in YAML."""
+    if arguments := get_args(annotation):
+        return {name: each for argument in arguments for name, each in _fields_of(argument).items()}
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+        return {each.alias or name: each.annotation for name, each in annotation.model_fields.items()}
+    return {}
 
 
 def contradictions(sources: Sequence[Source]) -> Iterator[Finding]:

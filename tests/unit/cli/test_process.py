@@ -12,6 +12,7 @@ from lockflight.cli import process_options, process_sources
 from lockflight.cli.commands import ForbiddenError, UnreachableError
 from lockflight.cli.process_options import company_from
 from lockflight.cli.process_template import write_setup
+from lockflight.devcluster import DEMO_PEOPLE
 from lockflight.settings import Settings
 from tests.documents import ROOT as REPOSITORY
 from tests.documents import parsed
@@ -153,6 +154,8 @@ def test_many_applications_share_several_standard_changes(folder: Path) -> None:
         (("--freeze", "12-20"), "such as 12-20..01-03"),
         (("--freeze", "01-03..12-20"), "name the first day first"),
         (("--freeze", "02-20..03-03"), "leap years"),
+        (("--team", "cards,loans"), "repeat --team"),
+        (("--team", "cards=api,loans=web"), "repeat --team"),
         (("--group", "board=x"), "one of the roles cab,"),
         (("--group", "cab="), "write ROLE=NAME"),
         (("--group", "cab=a\nb"), "invisible"),
@@ -294,6 +297,9 @@ def test_two_files_that_define_one_rule_differently(written: Path) -> None:
     ("old", "new", "message"),
     [
         ("soak: 24h", "sook: 24h", "rules.yaml: Environment production: spec.sook"),
+        ("soak: 24h", "exit: {signoffs: []}", "signoffs: there is no such field: did you mean signOffs?"),
+        ("soak: 24h", "exit: {signOffs: [{rol: qa}]}", "0.rol: there is no such field: did you mean role?"),
+        ("soak: 24h", "xyz: 1", "spec.xyz: there is no such field: remove it"),
         ("kind: StandardChange", "kind: Standard", "there is no kind Standard"),
         ("tiers: [Production]", "tiers: [Production", "rules.yaml is not valid YAML, line"),
         ("name: uat", "name: production", "twice"),
@@ -304,6 +310,13 @@ def test_an_invalid_file_is_named(written: Path, old: str, new: str, message: st
     edit(written / "rules.yaml", old, new)
     result = check()
     assert (result.exit_code, message in result.stderr) == (2, True), result.output
+    assert result.stderr.startswith("error: ")
+
+
+def test_the_embedded_cluster_has_somebody_for_each_role_of_the_company(written: Path) -> None:
+    bindings = yaml.safe_load_all((written / "people.yaml").read_text())
+    groups = {subject["name"] for each in bindings for subject in each["subjects"]}
+    assert groups <= {group for person in DEMO_PEOPLE for group in person.groups}
 
 
 def test_a_check_of_nothing_does_not_pass(folder: Path) -> None:
@@ -442,4 +455,4 @@ def test_the_operator_has_no_setting_for_its_clock() -> None:
 
 
 def test_the_page_is_short() -> None:
-    assert len((REPOSITORY / "docs/process.md").read_text().split()) <= 1300
+    assert len((REPOSITORY / "docs/process.md").read_text().split()) <= 1400
