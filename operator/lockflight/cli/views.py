@@ -332,7 +332,7 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
     for text in since_then(current, fates, zone):
         output.line(text, 2)
     for text in (*promotion_view.summary(current, _environment_of(app, current)), *describe_tools(current)):
-        output.line(_without_repetition(text, gates), 2)
+        output.line(_without_repetition(text, gates, "stopped at gate"), 2)
     if current.status.phase is Phase.AWAITING_SIGN_OFF:
         role = promotion_view.role_to_sign_off(current)
         output.line(f"next: {app.command(f'sign-off {current.metadata.name} --role {role}')}", 2)
@@ -351,16 +351,17 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
     _show_gates(
         "Open" if current.status.execution is None else "Open when it started", [g for g in gates if not g.closed]
     )
-    _show_section("Forecast", (_without_repetition(text, gates) for text in promotion_view.forecast(current, zone)))
+    forecast = (_without_repetition(text, gates, "see gate") for text in promotion_view.forecast(current, zone))
+    _show_section("Forecast", forecast)
     _show_path_ahead(app, current)
     if not (current.status.phase and current.status.phase.final):
         note_missing_operator(app, root)
 
 
-def _without_repetition(text: str, gates: Iterable[promotion_view.GateView]) -> str:
+def _without_repetition(text: str, gates: Iterable[promotion_view.GateView], reference: str) -> str:
     """The text with a reference in place of each long message that is shown with its closed gate."""
     for gate in (each.gate for each in gates if each.closed and len(each.gate.message) > _LONG_MESSAGE):
-        text = text.replace(f"{gate.name}: {gate.message}", f"gate {gate.name}, listed under Closed")
+        text = text.replace(f"{gate.name}: {gate.message}", f"{reference} {gate.name}")
     return text
 
 

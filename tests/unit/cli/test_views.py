@@ -481,7 +481,8 @@ def test_why_prints_the_long_message_of_a_gate_once() -> None:
     )
     shown = run(FakeApi(waiting), "why", "payments-2.4.0-uat").stdout
     assert shown.count(message) == 1
-    assert "waits for time to pass: gate Cadence, listed under Closed\n" in shown
+    assert "waits for time to pass: see gate Cadence\n" in shown
+    assert "  stopped at gate Cadence (also closed: Soak)\n" in shown
 
 
 def test_an_unknown_name_lists_open_promotions_first_and_counts_the_rest() -> None:
