@@ -17,7 +17,7 @@ from lockflight.api.kinds import BY_NAME
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import FAILED, Group
-from lockflight.cli.options import DURATION, root_option
+from lockflight.cli.options import DURATION, ROOT, unresolved_root_option
 from lockflight.cli.releasespec import read_values
 from lockflight.insight.doctor.survey import Finding, Level
 from lockflight.memory import files
@@ -52,17 +52,19 @@ def tickets() -> None:
 @click.option(
     "--wait", type=DURATION, default="10m", show_default=True, help="How long to wait for an approval; 0s not to."
 )
-@root_option
+@unresolved_root_option
 @command_options
 @pass_app
 def check(
-    app: App, *, name: str | None, path: str | None, folder: Path | None, change_type: str, wait: timedelta, root: str
+    app: App, *, name: str | None, path: str | None, folder: Path | None, change_type: str, wait: timedelta
 ) -> None:
     """Take a ticket through its life, and show missing rights, fields, and states.
 
     Use a test instance: this creates a real ticket with the connector's account, and asks real people for approval. At
     the end, the ticket is closed or canceled. NAME is a ChangeSystem; with --file and --login, no cluster is needed.
     """
+    needs_cluster = path is None or folder is None
+    root = app.root if needs_cluster else app.chosen_root or ROOT
     system = _system(app, name, path, root)
     secret = _login_in(folder) if folder else _login_of(app, system, root)
     findings = asyncio.run(_rehearse(app, system, secret, ChangeType(change_type), wait))
