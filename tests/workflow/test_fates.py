@@ -3,7 +3,10 @@
 from datetime import UTC, timedelta
 from zoneinfo import ZoneInfo
 
+import pytest
+
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.release import Release, ReleaseType
@@ -146,7 +149,8 @@ async def test_a_rollback_stays_one_when_the_promotion_that_it_undid_is_deleted(
     assert [each.title().partition(" on ")[0] for each in story_of(again).concerns] == ["Rolled back by jo"]
 
 
-async def test_a_hotfix_over_a_higher_version_is_no_rollback_when_its_promotion_is_deleted():
+@pytest.mark.parametrize(("tier", "state"), [(Tier.UAT, State.REPLACED), (Tier.PRODUCTION, State.ROLLED_BACK)])
+async def test_only_below_production_is_a_lower_hotfix_no_rollback_when_its_promotion_is_deleted(tier, state):
     world = await deployed("1.1.0")
     store = world.process.store
     release, environment = (
@@ -159,6 +163,8 @@ async def test_a_hotfix_over_a_higher_version_is_no_rollback_when_its_promotion_
     )
     (target,) = environment.status.targets
     later = target.with_fields(release="fix", deployed_at=target.deployed_at + timedelta(hours=1))
-    fixed = environment.with_fields(status=environment.status.with_fields(targets=(later,)))
+    fixed = environment.with_fields(
+        spec=environment.spec.with_fields(tier=tier), status=environment.status.with_fields(targets=(later,))
+    )
     fates = Fates((*world.cluster.everything(), hotfix, fixed))
-    assert fates.of_release("payments", "payments-1.1.0", "production").state is State.REPLACED
+    assert fates.of_release("payments", "payments-1.1.0", "production").state is state

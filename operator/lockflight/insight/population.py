@@ -272,6 +272,12 @@ class RecordedChange:
         """The environment, with the cluster if there is one."""
         return f"{self.environment} ({self.cluster})" if self.cluster else self.environment
 
+    @property
+    def what_for_programs(self) -> str:
+        """Programs read the version from its end, so that of a rollback does not name the one that it withdraws."""
+        is_rollback = self.kind is RecordedKind.ROLLBACK
+        return f"version {self.record.spec.facts.get('version')}" if is_rollback else self.what
+
     def row(self) -> dict[str, Any]:
         """The change for tables and programs."""
         spec = self.record.spec
@@ -282,8 +288,7 @@ class RecordedChange:
             "environment": self.environment,
             "tier": self.tier,
             "application": self.application,
-            # Programs read the version from this.
-            "what": f"version {spec.facts.get('version')}" if self.kind is RecordedKind.ROLLBACK else self.what,
+            "what": self.what_for_programs,
             "change": self.change,
             "type": self.type,
             "by": list(self.by),

@@ -61,7 +61,12 @@ class RecordedFates:
 
     def version_before(self, start: AuditRecord) -> str | None:
         """The version that was there when it started; None if the records leave doubt."""
-        versions = {str(each.spec.facts.get("version")) for each in self._before.get(start.metadata.name, ())}
+        before = [each.spec for each in self._before.get(start.metadata.name, ())]
+        restore = self._lost.get((start.spec.stack, start.spec.facts.get("namespace")))
+        is_lost = restore is not None and any(each.sequence < restore.sequence for each in before)
+        if is_lost or not any(map(self._done_at, before)):
+            return None
+        versions = {str(each.facts.get("version")) for each in before}
         return versions.pop() if len(versions) == 1 else None
 
     def _follow(self, starts: Iterable[AuditRecord]) -> None:

@@ -225,3 +225,26 @@ def test_the_overview_says_where_a_rollback_went_and_how_often_an_emergency_was_
     records = map(AuditRecord.model_validate, manifests)
     *_, last = recorded_changes(records, NOW - timedelta(days=365), NOW + timedelta(days=365))
     assert last.row()["what"] == f"version {rollback['version']}", "as before, for programs"
+    sheet = run(FakeApi(*manifests), "audit", "population", "--from", "2026-10-01", "--to", "2026-12-31", "-o", "csv")
+    assert list(csv.reader(io.StringIO(sheet.stdout)))[-1][4] == f"version {rollback['version']}"
+
+
+def test_a_rollback_names_no_version_before_it_that_may_never_have_run() -> None:
+    records = [AuditRecord.model_validate(each) for each in payments()]
+    *_, deployment, rollback = (each for each in records if each.spec.action == "Applied")
+    without_its_end = [
+        each for each in records if each in (deployment, rollback) or each.spec.sequence > rollback.spec.sequence
+    ]
+    *_, last = recorded_changes(without_its_end, NOW - timedelta(days=365), NOW + timedelta(days=365))
+    assert last.what == f"back to version {rollback.spec.facts['version']}"
+
+
+def test_an_emergency_is_listed_with_the_outcome_with_which_it_was_closed() -> None:
+    manifests = deepcopy(payments())
+    by_action = {
+        each["spec"]["action"]: each["spec"] for each in manifests if each["spec"]["subject"]["name"] == "inc-77"
+    }
+    review, end = by_action["Reviewed"], by_action["Finished"]
+    review["facts"]["outcome"], end["facts"]["outcome"] = "Successful", "BackedOut"
+    overview = run(FakeApi(*manifests), "audit", "overview", "2026-Q4", "--format", "md").stdout
+    assert f"BackedOut, although {review['by']} reviewed it as Successful" in overview

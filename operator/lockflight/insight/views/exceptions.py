@@ -214,11 +214,18 @@ class _Trail:
         facts = _change_in(starts[0]) if starts else self._ends.get(change_uid, {})
         return facts.get("environments") or ()
 
+    def _describe_review(self, review: AuditRecordSpec) -> str:
+        """A change that was taken back does not close as successful, whatever its review says."""
+        stated = review.facts.get("outcome")
+        closed_as = self._ends.get(review.subject.uid, {}).get("outcome") or stated
+        if closed_as != stated:
+            return f"{closed_as}, although {review.by} reviewed it as {stated}"
+        return f"{stated}, reviewed by {review.by}"
+
     def emergencies(self, changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
         """Everything that was done under an emergency change, also rollbacks."""
         reviews = {
-            spec.subject.uid: f"{spec.facts.get('outcome')}, reviewed by {spec.by}"
-            for spec in self._all(AuditAction.REVIEWED, "ChangeRequest")
+            spec.subject.uid: self._describe_review(spec) for spec in self._all(AuditAction.REVIEWED, "ChangeRequest")
         }
         for change in (each for each in changes if each.type == ChangeType.EMERGENCY):
             review = reviews.get(change.change_uid or "", "not reviewed yet")
@@ -321,7 +328,8 @@ class _Trail:
         found = {}
         for spec in self._in_period(AuditAction.REVIEWED):
             is_approver = (spec.subject.uid, decider({**spec.facts, "by": spec.by})) in approvers
-            if is_approver and self._is_in_tier(spec, self._environments_of(spec.subject.uid)):
+            first_use = next(iter(self._starts.get(spec.subject.uid, ())), spec)
+            if is_approver and self._is_in_tier(first_use, self._environments_of(spec.subject.uid)):
                 cells = spec.subject.name, spec.stack, spec.by
                 summary = f"{spec.by} approved and reviewed change {spec.subject.name} in {spec.stack}"
                 found[cells] = ExceptionEntry(spec.instant, cells, summary, change=_key(spec))

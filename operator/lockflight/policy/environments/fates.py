@@ -13,7 +13,7 @@ from typing import Final, Self
 
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType
+from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Passage, Release, ReleaseType
@@ -285,7 +285,8 @@ class Fates:
             self._promotions.get((stack, name, application), []),
             self._environments.get((stack, name)),
         )
-        replay = _Replay(stack, self._releases, self._orphans.get((stack, name, application), {}))
+        tier = environment.spec.tier if environment is not None else None
+        replay = _Replay(stack, self._releases, self._orphans.get((stack, name, application), {}), tier)
         for step in sorted((step for each in promotions for step in _steps(each)), key=lambda step: step.order):
             replay.apply(step)
         if environment is not None:
@@ -449,9 +450,11 @@ class _Stay:
 class _Replay:
     """Follows the promotions of one application to one environment, in the order in which they changed it."""
 
-    def __init__(self, stack: str, releases: dict[tuple[str, str], Release], orphans: dict[str, Passage]) -> None:
+    def __init__(
+        self, stack: str, releases: dict[tuple[str, str], Release], orphans: dict[str, Passage], tier: Tier | None
+    ) -> None:
         """``orphans`` are, by release, the passages here whose promotions were deleted."""
-        self._stack, self._releases = stack, releases
+        self._stack, self._releases, self._tier = stack, releases, tier
         self._orphans = {
             passage.replaced_at: (_Stay(release, None), passage.deployed_at) for release, passage in orphans.items()
         }
@@ -564,11 +567,12 @@ class _Replay:
             self._arrive(stay, cluster, target.deployed_at)
 
     def _end_by_deleted(self, stay: _Stay, cluster: str, successor: str, at: datetime) -> None:
-        """A deleted promotion brought ``successor``. Only a hotfix can be deployed over a higher version."""
+        """A deleted promotion brought ``successor``. Only a hotfix under test is deployed over a higher version."""
         release = self._releases.get((self._stack, successor))
         is_hotfix = release is not None and release.spec.type is ReleaseType.HOTFIX
         is_new_hotfix = is_hotfix and not any(each.release == successor and each.places for each in self.stays)
-        is_rollback = self._is_higher(stay.release, successor) and not is_new_hotfix
+        is_under_test = is_new_hotfix and self._tier is not Tier.PRODUCTION
+        is_rollback = self._is_higher(stay.release, successor) and not is_under_test
         state = State.ROLLED_BACK if is_rollback else State.REPLACED
         self._end([(stay, cluster)], _Place(state, at, successor=successor))
 
