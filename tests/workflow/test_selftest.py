@@ -272,6 +272,28 @@ async def test_stacks_are_tested_in_turn_and_all_together_after_a_policy_change(
     testing.cancel()
 
 
+async def test_the_other_stacks_are_still_tested_while_one_fails(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock, admission = FakeClock(), FakeAdmission()
+    deps, refused_by = make_deps(admission=admission, clock=clock), admission.refused_by
+    stacks = {f"stack-{number}" for number in range(10)}
+    for stack in stacks:
+        deps.store.put(environment("uat", "UAT", stack))
+
+    async def with_one_gap(forgery):
+        policies = await refused_by(forgery)
+        return () if forgery.namespace == "stack-3" else policies
+
+    monkeypatch.setattr(admission, "refused_by", with_one_gap)
+    testing = asyncio.create_task(selftest.check_forever(deps, asyncio.Event(), lambda _: None))
+    await _rest()
+    admission.forged.clear()
+    for _ in range(60):
+        clock.advance(timedelta(seconds=1))
+        await _rest()
+    testing.cancel()
+    assert {forgery.namespace for forgery in admission.forged} == stacks
+
+
 async def _rest() -> None:
     for _ in range(400):
         await asyncio.sleep(0)

@@ -115,6 +115,8 @@ INTERVAL_AFTER_FAILURE: Final = timedelta(seconds=5)
 # Policies take effect about a second after a change, so only a deployment asks for a newer comparison.
 _AS_GOOD_AS_NEW: Final = timedelta(seconds=1)
 _PROBES_PER_INTERVAL: Final = 20
+_PROBES_PER_RETRY: Final = 2
+"""About as many in a minute."""
 _REUSED_FOR: Final = timedelta(seconds=10)
 """How long the result of a forged approval counts for other objects of the same kind and stack, as long as no policy,
 binding, or CRD changes."""
@@ -192,9 +194,11 @@ async def check_forever(deps: Deps, changed: asyncio.Event, differs: Callable[[f
             if failed := _failed_forgeries(deps):
                 # A new policy takes effect after about a second, so failures are checked again sooner.
                 await deps.sleep_unless(changed, INTERVAL_AFTER_FAILURE)
-                differs(await _check(deps, failed))
+                # The others keep taking turns, or one stack that stays broken would end their tests.
+                now, remaining = _next_forgeries(deps, remaining or _all_forgeries(deps), _PROBES_PER_RETRY)
+                differs(await _check(deps, [*failed, *(each for each in now if each not in failed)]))
             else:
-                now, remaining = _next_forgeries(deps, remaining or _all_forgeries(deps))
+                now, remaining = _next_forgeries(deps, remaining or _all_forgeries(deps), _PROBES_PER_INTERVAL)
                 differs(await _check_evenly(deps, now, changed))
         # An installation changes a dozen policies at once: wait for the rest.
         await deps.clock.sleep(_SETTLING)
@@ -216,12 +220,12 @@ def _all_forgeries(deps: Deps) -> list[_Planned]:
     return [(stack, forgery) for stack, forged in by_stack.items() for forgery in forged]
 
 
-def _next_forgeries(deps: Deps, remaining: list[_Planned]) -> tuple[list[_Planned], list[_Planned]]:
-    """The forgeries of the next interval, and those after them. Namespaces that have changed come first."""
+def _next_forgeries(deps: Deps, remaining: list[_Planned], count: int) -> tuple[list[_Planned], list[_Planned]]:
+    """The next ``count`` forgeries, and those after them. Namespaces that have changed come first."""
     suspects, deps.self_test.suspects = deps.self_test.suspects, set()
     first = [each for each in _all_forgeries(deps) if each[1].namespace in suspects] if suspects else []
     remaining = [*first, *(each for each in remaining if each not in first)]
-    return remaining[:_PROBES_PER_INTERVAL], remaining[_PROBES_PER_INTERVAL:]
+    return remaining[:count], remaining[count:]
 
 
 def _failed_forgeries(deps: Deps) -> list[_Planned]:
