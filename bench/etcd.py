@@ -4,13 +4,13 @@ import base64
 import http.client
 import json
 import ssl
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from itertools import islice
+from itertools import zip_longest
 from typing import Any
 
 from lockflight.devcluster import Cluster
 
-_IN_A_TRANSACTION = 50
 _EVERYTHING = {"key": base64.b64encode(b"/registry/").decode(), "rangeEnd": base64.b64encode(b"/registry0").decode()}
 
 
@@ -29,9 +29,12 @@ class Etcd:
 
     def store(self, objects: Iterable[tuple[str, Mapping[str, Any]]]) -> None:
         """Write objects under their keys. The API server also reads JSON for kinds that it stores as protobuf."""
-        puts = ({"requestPut": {"key": _encoded(key), "value": _encoded(json.dumps(obj))}} for key, obj in objects)
-        while some := list(islice(puts, _IN_A_TRANSACTION)):
-            self._call("kv/txn", {"success": some})
+        by_kind = defaultdict[str, list[dict[str, Any]]](list)
+        for key, obj in objects:
+            by_kind[obj["kind"]].append({"requestPut": {"key": _encoded(key), "value": _encoded(json.dumps(obj))}})
+        # Only one of each kind in a transaction: a watch that is resumed skips the rest of its last revision.
+        for puts in zip_longest(*by_kind.values()):
+            self._call("kv/txn", {"success": list(filter(None, puts))})
 
     def count(self) -> int:
         """The number of Kubernetes objects."""
