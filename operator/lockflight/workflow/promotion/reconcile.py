@@ -140,8 +140,8 @@ def _executed_target(promotion: Promotion) -> tuple[str, str]:
 async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | None:
     """Evaluate the gates with what is in the store. To start or to end the promotion, read everything again first."""
     snapshot = expected_snapshot(deps, promotion)
-    verdicts, decision = _evaluate(deps, snapshot) if snapshot is not None else ((), None)
-    if snapshot is None or not isinstance(decision, Start):
+    verdicts = _verdicts_if_it_starts(deps, snapshot) if snapshot is not None else ()
+    if snapshot is None or not verdicts:
         snapshot = (await gatherer.gather_cached(deps, promotion)).snapshot
         verdicts, decision = _evaluate(deps, snapshot)
         if isinstance(decision, Wait):
@@ -204,6 +204,14 @@ def _evaluate(deps: Deps, snapshot: Snapshot) -> tuple[tuple[NamedVerdict, ...],
     now = deps.clock.now()
     verdicts = evaluate_all(snapshot, now)
     return without_rechecks(verdicts, now), decide(snapshot, verdicts, now)
+
+
+def _verdicts_if_it_starts(deps: Deps, snapshot: Snapshot) -> tuple[NamedVerdict, ...]:
+    """Empty if it would wait or end. Deciding to wait includes a forecast, which would be thrown away."""
+    now = deps.clock.now()
+    verdicts = evaluate_all(snapshot, now)
+    starts = all(each.verdict.open for each in verdicts) and isinstance(decide(snapshot, verdicts, now), Start)
+    return without_rechecks(verdicts, now) if starts else ()
 
 
 def _target(snapshot: Snapshot) -> tuple[str, str]:
