@@ -3,11 +3,12 @@
 import asyncio
 import os
 import random
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from datetime import datetime
 from email.utils import parsedate_to_datetime
-from typing import Any, Final
+from functools import partial
+from typing import Any, Final, TypeVar
 from urllib.parse import quote, urlencode
 
 import aiohttp
@@ -19,6 +20,8 @@ from lockflight.adapters.kubeconfig_files import load_kubeconfig
 from lockflight.api.schema import read_json
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
+
+T = TypeVar("T")
 
 MERGE_PATCH = "application/merge-patch+json"
 _APPLY: Final = "application/apply-patch+yaml"
@@ -159,9 +162,20 @@ class KubeClient:
         impersonate: str | None = None,
     ) -> dict[str, Any]:
         """Read an object. Retries if the server is busy or does not answer. Raises PortError."""
+
+        async def read() -> dict[str, Any]:
+            return parse_answer(await self._send("GET", path, query=query, accept=accept, impersonate=impersonate))
+
+        return await self._with_retries(read)
+
+    async def get_unparsed(self, path: str, *, accept: str = _JSON) -> bytes:
+        """Like ``get``, but the text of the answer. Raises PortError."""
+        return await self._with_retries(partial(self._send, "GET", path, accept=accept))
+
+    async def _with_retries(self, read: Callable[[], Awaitable[T]]) -> T:
         for attempt in range(1, _READ_ATTEMPTS + 1):
             try:
-                return await self._send("GET", path, query=query, accept=accept, impersonate=impersonate)
+                return await read()
             except UnreachableError as problem:
                 if attempt == _READ_ATTEMPTS or (self._token is not None and isinstance(problem, UnauthenticatedError)):
                     raise
@@ -195,9 +209,10 @@ class KubeClient:
         """Send a POST, PUT or PATCH once. Retries only if the server did not accept the request. Raises PortError."""
         for attempt in range(1, _READ_ATTEMPTS + 1):
             try:
-                return await self._send(
+                text = await self._send(
                     method, path, query=query, body=body, content_type=content_type, impersonate=impersonate
                 )
+                return parse_answer(text)
             except _BusyError as problem:
                 if problem.taken or attempt == _READ_ATTEMPTS:
                     raise
@@ -211,7 +226,7 @@ class KubeClient:
             if status != 200:
                 raise _error(status, answered, text, "GET /version")
             try:
-                return str(_object(text)["gitVersion"]), parsedate_to_datetime(answered["Date"])
+                return str(parse_answer(text)["gitVersion"]), parsedate_to_datetime(answered["Date"])
             except (KeyError, ValueError) as problem:
                 msg = f"{self._server} does not answer like a Kubernetes API server"
                 raise UnreachableError(msg) from problem
@@ -271,7 +286,7 @@ class KubeClient:
                     for line in lines:
                         event = b"".join((*incomplete, line))
                         self._check(event)
-                        yield _object(event)
+                        yield parse_answer(event)
                         incomplete.clear()
                     incomplete.append(last_line)
                     self._check_size(sum(map(len, incomplete)))
@@ -304,14 +319,14 @@ class KubeClient:
         content_type: str = _JSON,
         accept: str = _JSON,
         impersonate: str | None = None,
-    ) -> dict[str, Any]:
+    ) -> bytes:
         headers = {**self._authorization(), "Accept": accept, "Content-Type": content_type}
         if impersonate is not None:
             headers["Impersonate-User"] = impersonate
         target = f"{path}?{urlencode(query)}" if query else path
         async with self._answer(method, target, headers, body) as (status, answered, text):
             if 200 <= status < 300:
-                return _object(text)
+                return text
             raise _error(status, answered, text, f"{method} {path}")
 
     @asynccontextmanager
@@ -417,7 +432,8 @@ async def _api_client(kubeconfig: str | None) -> ApiClient:
     return api_client(await read_configuration(kubeconfig))
 
 
-def _object(text: bytes) -> dict[str, Any]:
+def parse_answer(text: bytes) -> dict[str, Any]:
+    """The object in an answer of the API server. Raises UnreachableError if that is not JSON."""
     try:
         obj = read_json(text)
     except ValueError as problem:

@@ -4,11 +4,12 @@ The versions are read every time: the result is as fresh as that of a normal lis
 """
 
 import asyncio
+import hashlib
 import operator
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from typing import Any, Final
 
-from lockflight.adapters.api_client import KubeClient, items_of
+from lockflight.adapters.api_client import KubeClient, items_of, parse_answer
 from lockflight.api.schema import METADATA_LIST
 from lockflight.memory import MIB
 from lockflight.memory.caches import SizedCache
@@ -32,6 +33,8 @@ class VersionedLists:
         # There are only a few large ones, and callers keep them anyway. Dropping one would mean reading it every time.
         self._large_lists: dict[str, Items] = {}
         self._large_joined: dict[tuple[str, ...], Items] = {}
+        self._confirmed: dict[str, tuple[bytes, Items]] = {}
+        """By path of a large list: the digest of its metadata when that last had the versions of these objects."""
 
     async def items(self, kinds: Mapping[str, str], *, large: bool = False) -> Items:
         """All objects of several lists, given as paths with their kinds. Raises PortError.
@@ -50,13 +53,25 @@ class VersionedLists:
     async def _list(self, path: str, kind: str, *, large: bool) -> Items:
         known: MutableMapping[str, Items] = self._large_lists if large else self._lists
         previous = known.get(path)
-        if previous is not None and large and await read_versions(self._client, path) == _versions(previous):
+        if previous is not None and large and await self._is_current(path, previous):
             return previous
         items = items_of(await self._client.get(path))
         if previous is None or _versions(items) != _versions(previous):
             previous = tuple(_as_kept(item, kind) for item in items)
         known[path] = previous
         return previous
+
+    async def _is_current(self, path: str, objects: Items) -> bool:
+        """Whether the list still has these versions. The same text is not parsed again: it can have many MiB."""
+        text = await self._client.get_unparsed(path, accept=METADATA_LIST)
+        # The list's own version, which changes with every write to the cluster, comes before its items.
+        digest = hashlib.sha256(text.partition(b'"items":')[2] or text).digest()
+        confirmed_digest, confirmed = self._confirmed.pop(path, (b"", ()))
+        is_same_text = confirmed is objects and confirmed_digest == digest
+        if not is_same_text and _versions(items_of(parse_answer(text))) != _versions(objects):
+            return False
+        self._confirmed[path] = digest, objects
+        return True
 
 
 async def read_versions(client: KubeClient, path: str) -> frozenset[tuple[str, str]]:

@@ -1,8 +1,10 @@
 """Lists are read again only as far as something has changed."""
 
+import json
 from collections.abc import Mapping
 from typing import Any, cast
 
+from lockflight.adapters import versioned
 from lockflight.adapters.api_client import KubeClient
 from lockflight.adapters.versioned import VersionedLists
 
@@ -21,6 +23,10 @@ class Server:
         self.asked.append(partial)
         metadata = [{"name": n, "uid": n, "resourceVersion": str(v)} for n, v in self.versions.items()]
         return {"items": [{"metadata": each} | ({} if partial else {"spec": path}) for each in metadata]}
+
+    async def get_unparsed(self, path, *, accept):
+        own_version = {"metadata": {"resourceVersion": str(len(self.asked))}}
+        return json.dumps({**own_version, **await self.get(path, accept=accept)}).encode()
 
 
 async def test_unchanged_contents_are_not_transferred_again() -> None:
@@ -41,6 +47,17 @@ async def test_changed_new_and_deleted_objects_are_detected_immediately() -> Non
         seen.append(await lists.items(POLICIES, large=True))
     assert [len(found) for found in seen] == [2, 2, 3, 2]
     assert len(set(map(id, seen))) == 4
+
+
+async def test_the_same_metadata_is_parsed_once_and_a_later_change_is_found(monkeypatch):
+    server, parsed = Server(), []
+    monkeypatch.setattr(versioned, "parse_answer", lambda text: parsed.append(text) or json.loads(text))
+    lists = VersionedLists(cast("KubeClient", server))
+    first, *later = [await lists.items(POLICIES, large=True) for _ in range(4)]
+    assert all(each is first for each in later)
+    assert len(parsed) == 1
+    server.versions["b"] = 2
+    assert [obj["metadata"]["resourceVersion"] for obj in await lists.items(POLICIES, large=True)] == ["1", "2"]
 
 
 async def test_a_small_list_is_read_once_and_stays_the_same_object_while_nothing_changes() -> None:
