@@ -12,7 +12,9 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.ports.errors import RefusedError
+from lockflight.workflow.live import compare
 from lockflight.workflow.live.compare import compare_targets, keep_comparing
+from tests.unit.policy.builders import environment
 from tests.waiting import until
 from tests.workflow.world import INTEGRATION, SMOKE, UAT, FakeWorld
 
@@ -341,6 +343,31 @@ async def test_the_time_for_comparing_does_not_make_a_round_longer(
             await asyncio.sleep(0)
     loop.cancel()
     assert {later - earlier for earlier, later in pairwise(times)} == {timedelta(minutes=1)}
+
+
+async def test_many_environments_are_compared_a_few_at_a_time_and_each_once_a_minute(fake, monkeypatch):
+    deps, environments = fake.process.deps, [environment("uat", "UAT", f"stack-{number}") for number in range(1200)]
+    for each in environments:
+        deps.store.put(each)
+    counts, running, most = Counter(), set(), []
+
+    async def compare_one(_, each):
+        counts[each.metadata.namespace] += 1
+        running.add(each.metadata.namespace)
+        most.append(len(running))
+        await asyncio.sleep(0)
+        running.remove(each.metadata.namespace)
+
+    monkeypatch.setattr(compare, "_environments_to_compare", lambda _: environments)
+    monkeypatch.setattr(compare, "_compare_safely", compare_one)
+    loop = asyncio.create_task(keep_comparing(deps))
+    for second in range(121):
+        fake.clock.advance(timedelta(seconds=1 if second else 0))
+        for _ in range(60):
+            await asyncio.sleep(0)
+    loop.cancel()
+    assert Counter(counts.values()) == {2: 1200}
+    assert max(most) == 8
 
 
 async def test_queued_deployments_delay_the_comparison_by_one_minute_at_most(fake: FakeWorld) -> None:

@@ -54,6 +54,8 @@ log = structlog.get_logger()
 COMPARE_INTERVAL: Final = timedelta(minutes=1)
 _MIN_SLEEP: Final = timedelta(seconds=1)
 """Many environments are compared in batches, because waking up for each one costs more processor time."""
+_MAX_TOGETHER: Final = 8
+"""How many environments are compared at the same time if their turns are due."""
 _ATTEMPTS: Final = 3
 _MESSAGE_LIMIT: Final = 1024
 
@@ -138,7 +140,7 @@ def _cut(text: str, limit: int) -> str:
 
 
 async def keep_comparing(deps: Deps) -> None:
-    """Compare each environment every minute, forever, one at a time. Each round begins with the new ones.
+    """Compare each environment every minute, forever, in turn. Each round begins with the new ones.
 
     While many promotions wait for a deployment slot, it is every two minutes. Gate Drift makes its own comparison.
     """
@@ -155,8 +157,11 @@ async def keep_comparing(deps: Deps) -> None:
             position = {key: number for number, key in enumerate(this_round)}
             this_round = sorted(map(key_of, environments), key=lambda key: position.get(key, -1))
             remaining, pause = list(this_round), COMPARE_INTERVAL / max(1, len(this_round))
-        if remaining and isinstance(environment := deps.store.find(remaining.pop(0)), Environment):
-            await _compare_safely(deps, environment)
+        overdue = 0 if deps.deployment_slots.crowded else max(0, int((deps.clock.now() - turn) / pause))
+        due = remaining[: min(1 + overdue, _MAX_TOGETHER)]
+        remaining, turn = remaining[len(due) :], turn + max(0, len(due) - 1) * pause
+        found = (deps.store.find(key) for key in due)
+        await asyncio.gather(*(_compare_safely(deps, each) for each in found if isinstance(each, Environment)))
 
 
 async def _wait_for_turn(deps: Deps, last_turn: datetime, pause: timedelta) -> datetime:
