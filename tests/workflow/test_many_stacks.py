@@ -6,6 +6,7 @@ from datetime import timedelta
 
 from lockflight.api import reasons
 from lockflight.handlers.controller import RESYNC_TURNS
+from lockflight.policy.promotion import decision
 from lockflight.workflow.gather import selftest
 from lockflight.workflow.runtime.keys import Key
 from tests.unit.policy.builders import environment
@@ -84,6 +85,18 @@ async def test_a_promotion_without_a_change_is_checked_hourly_and_notices_a_new_
     await fake.change("chg-1", release)
     await fake.settle()
     assert await fake.gate(promotion, "ChangeControl") == reasons.APPROVALS_MISSING
+
+
+async def test_a_freeze_costs_one_pass_and_one_forecast_for_each_promotion(fake, monkeypatch):
+    await fake.environment("production", PRODUCTION)
+    promotion = await fake.promote(await fake.release("1.0.0"), "production")
+    await fake.settle()
+    forecasts, forecast = [], decision.promotion_forecast
+    monkeypatch.setattr(decision, "promotion_forecast", lambda *args: forecasts.append(args) or forecast(*args))
+    await fake.freeze()
+    await fake.settle()
+    assert await fake.phase(promotion) == "OnHold"
+    assert len(forecasts) == 1
 
 
 async def test_a_promotion_that_waits_for_approvals_is_part_of_every_resync(fake: FakeWorld) -> None:

@@ -311,11 +311,17 @@ class Ref(Schema):
     name: Name = Field(description="Name of the object in the same namespace.")
 
 
+MAX_ROLE_COUNT: Final = 10
+"""How many people a rule can require in one role."""
+
+
 class RoleCount(Schema):
     """How many different people with a role are required."""
 
     role: Label = Field(description="The role, as named in RBAC (approvalroles).")
-    count: Annotated[int, Field(ge=1, le=10)] = Field(1, description="Number of different people. Default 1.")
+    count: Annotated[int, Field(ge=1, le=MAX_ROLE_COUNT)] = Field(
+        1, description="Number of different people. Default 1."
+    )
 
 
 class Reason(Schema):

@@ -93,6 +93,9 @@ class Enqueuer:
         keys |= self._soaks_after(old, new)
         if _concerns_itself(old, new):
             keys.add(key)
+        elif _was_held_or_released(old, new):
+            # It has read itself, but no gate depends on whether it was on hold.
+            keys.discard(key)
         self._add(keys, at_once=key if _spec_changed(old, new) else None, started=_started(old, new))
 
     def _soaks_after(self, old: AnyObject | None, new: AnyObject | None) -> set[Key]:
@@ -253,6 +256,13 @@ def _concerns_itself(old: AnyObject | None, new: AnyObject | None) -> bool:
         (p.metadata.uid, p.metadata.deletion_timestamp, p.status.sign_offs, p.status.attestations) for p in (old, new)
     ]
     return _spec_changed(old, new) or written_by_others[0] != written_by_others[1]
+
+
+def _was_held_or_released(old: AnyObject | None, new: AnyObject | None) -> bool:
+    """Whether it is a promotion that was put on hold, or the other way around."""
+    if not isinstance(old, Promotion) or not isinstance(new, Promotion):
+        return False
+    return {old.status.phase, new.status.phase} == {Phase.WAITING, Phase.ON_HOLD}
 
 
 def _has_only_measured(old: Promotion, new: Promotion) -> bool:

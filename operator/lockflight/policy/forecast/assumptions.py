@@ -20,7 +20,7 @@ from lockflight.api.changerequest import (
     Schedule,
     Strategy,
 )
-from lockflight.api.common import CREATOR_ANNOTATION, Meta
+from lockflight.api.common import CREATOR_ANNOTATION, MAX_ROLE_COUNT, Meta
 from lockflight.api.release import Passage, Release
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
@@ -36,8 +36,6 @@ from lockflight.policy.upstream import find_passage
 NEW_CHANGE: Final = "new-change"
 """The name of a change that does not exist yet."""
 _LONG_SCHEDULE: Final = timedelta(days=800)
-_APPROVERS: Final = 32
-"""More than any role requires."""
 _SOMEBODY: Final = "somebody"
 _ASSESSED: Final = DeclaredRisk(assessment=_SOMEBODY)
 
@@ -255,7 +253,7 @@ def _approves(s: Snapshot, change: ChangeRequest, verdict: Verdict) -> Snapshot 
             plan_digest=change.status.plan_digest,
         )
         for role in roles
-        for number in range(1, _APPROVERS + 1)
+        for number in range(1, MAX_ROLE_COUNT + 1)
     )
     if any(
         entry.by == entries[0].by and entry.generation == entries[0].generation for entry in change.status.approvals
