@@ -27,11 +27,11 @@ from lockflight.api.release import Release
 from lockflight.cli import changelife, output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
+from lockflight.cli.diff import read_change_diff, show_change_diff
 from lockflight.cli.objects import create as make
 from lockflight.cli.objects import first_problem, get, parse, wait_for
 from lockflight.cli.options import DURATION, change_argument, confirm, environments_option, yes_option
 from lockflight.cli.reopen import reopen, schedule_of, schedule_options
-from lockflight.cli.views import read_change_diff, show_change_diff
 from lockflight.operations import changes
 from lockflight.operations.changes import check_fit, completed, default_name, possible_draft, rollback_plan
 from lockflight.operations.reading import zone_of_stack

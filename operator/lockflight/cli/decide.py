@@ -22,10 +22,11 @@ from lockflight.api.kinds import (
 )
 from lockflight.api.kinds import Rule as Rule
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.cli import output, views
+from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import CliError, Command, Group
+from lockflight.cli.diff import read_change_diff, show_change_diff
 from lockflight.cli.objects import create, edit, first_problem, parse
 from lockflight.cli.options import (
     RoleType,
@@ -216,7 +217,7 @@ def _change(app: App, decider: Decider, name: str, decision: Decision, zone: Cal
     change = change_of(matter)
 
     def show() -> None:
-        views.show_change_diff(views.read_change_diff(app, change), zone())
+        show_change_diff(read_change_diff(app, change), zone())
         for statement in (change.status.missing_statements or ()) if decision == APPROVED else ():
             output.note(f"{name} is not complete, and an edit voids your approval: {statement.message}")
         for each in change.status.unmet_conditions or ():

@@ -25,7 +25,7 @@ from lockflight.cli.releasespec import Origin, build, components, with_release_n
 from lockflight.cli.rollback import ran_before, runs_there
 from lockflight.operations.emergencies import NOT_ASSESSED, Emergency, drafted_rollback_plan, ensure_emergency_change
 from lockflight.operations.rollbacks import why_no_way_back
-from lockflight.policy.changes.lifecycle import roles_asked
+from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 
 _DESCRIBE_ROLLBACK = "describe it with --strategy RollForward|Restore|Manual and --step"

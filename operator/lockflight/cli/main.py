@@ -1,6 +1,7 @@
 """The entry point of ``lockflight`` and ``kubectl lockflight``."""
 
 import gc
+import os
 import sys
 from pathlib import Path
 
@@ -16,10 +17,10 @@ def _own(module: str, attribute: str, text: str) -> Entry:
 
 
 ENTRIES = {
-    "board": _own("views", "board", "Show what runs where, and what each open promotion is waiting for."),
+    "board": _own("board", "board", "Show what runs where, and what each open promotion is waiting for."),
     "status": _own("views", "status", "Show the state of the stack, or of one release or promotion."),
     "ui": _own("ui", "ui", "Open the web pages in a browser: board, approvals, and sign-offs."),
-    "why": _own("views", "why", "Explain what a promotion or release is waiting for, gate by gate."),
+    "why": _own("why", "why", "Explain what a promotion or release is waiting for, gate by gate."),
     "release": _own("release", "release", "Create a release."),
     "ci": _own("ci", "ci", "Log in from a pipeline, without a stored secret."),
     "plan": _own("plan", "plan", "Show when a release could start in an environment, and what has to happen first."),
@@ -46,7 +47,7 @@ ENTRIES = {
     ),
     "change": _own("change", "change", "Raise, edit, and review changes."),
     "wait": _own("changelife", "wait", "Wait until a change may be carried out. Meant for pipelines."),
-    "diff": _own("views", "diff", "Show exactly what a change would modify. This is what gets approved."),
+    "diff": _own("diff", "diff", "Show exactly what a change would modify. This is what gets approved."),
     "approve": _own("decide", "approve", "Approve changes, or ratify emergencies."),
     "confirm": _own("decide", "confirm_conditions", "Confirm that the conditions of a change's approvals are met."),
     "reject": _own("decide", "reject", "Reject changes, with a reason; a rejection is final."),
@@ -137,6 +138,8 @@ def main() -> None:
     """Run the command line, as ``lockflight`` or ``kubectl lockflight``."""
     # Most of what a command loads stays in memory until it ends: looking for garbage takes a tenth of its time.
     gc.set_threshold(100_000, 20, 20)
+    # Otherwise pydantic reads the metadata of all installed packages, to look for plugins.
+    os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     called = Path(sys.argv[0]).stem
     name = "kubectl lockflight" if called.replace("_", "-") == "kubectl-lockflight" else "lockflight"
     try:

@@ -48,6 +48,14 @@ def test_commands_that_read_or_patch_load_no_gates_and_build_few_models() -> Non
     assert needless & set(loaded) == set()
 
 
+@pytest.mark.parametrize("name", ["board", "why"])
+def test_board_and_why_do_not_load_the_life_cycle_of_changes(name):
+    script = f"import sys, {ENTRIES[name].module}; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
+    assert "lockflight.insight.views.headline" in loaded
+    assert {"lockflight.policy.changes.lifecycle", "lockflight.insight.views.change"}.isdisjoint(loaded)
+
+
 @pytest.mark.parametrize("name", list(ENTRIES))
 def test_the_list_of_commands_shows_their_first_line(name: str) -> None:
     command = cli.get_command(click.Context(cli), name)

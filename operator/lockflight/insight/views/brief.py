@@ -12,8 +12,8 @@ from lockflight.api.history import EventType
 from lockflight.insight.views.headline import Tone, needs
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import roles_asked
 from lockflight.policy.changes.removals import LOSSES, describe_removals
 from lockflight.policy.changes.story import Concern, Story, story_of
 from lockflight.policy.custody.line import describe_custody

@@ -12,7 +12,7 @@ from lockflight.api.canaries import CanaryState
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import RoleCount, find
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion, SignOff
-from lockflight.policy.changes.lifecycle import roles_asked
+from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.terms.verdicts import NamedVerdict
 

@@ -18,7 +18,7 @@ from lockflight.insight.ratifications import decision_words, describe_decision
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
 from lockflight.insight.views.rule import rejection_of
 from lockflight.policy.approvals.conditions import condition_of, remark_of
-from lockflight.policy.changes.lifecycle import roles_required
+from lockflight.policy.changes.asked import roles_required
 
 _STATES: Final = {
     ChangePhase.NEW: "raised",

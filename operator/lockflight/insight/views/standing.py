@@ -15,7 +15,7 @@ from lockflight.api.common import RoleCount
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, GateStatus, Phase, Promotion, WaveStatus
 from lockflight.insight.views.headline import Headline, Tone, closed_gates, role_name, who_acts
-from lockflight.policy.changes.lifecycle import roles_asked
+from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.promotion.canaries.requests import paused_canaries
 
 _NOBODY: Final = frozenset({"clock", "freeze", "upstream", "other promotion", "connector"})

@@ -1,6 +1,5 @@
 """The life cycle of a change: which phase it is in, whether it is approved, and whose decision it waits for."""
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -13,13 +12,11 @@ from lockflight.api.ballots import (
     MissingStatement,
 )
 from lockflight.api.change_records import ReviewOutcome
-from lockflight.api.changerequest import ENDED, ChangePhase, ChangeRequest, ChangeRequestStatus, Use
-from lockflight.api.common import ChangeType, RoleCount, find
+from lockflight.api.changerequest import ENDED, ChangePhase, ChangeRequest, Use
+from lockflight.api.common import ChangeType, find
 from lockflight.api.environment_rules import REVIEW
-from lockflight.api.governance import RuleStatus
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.api.standardchange import StandardChangeStatus
 from lockflight.policy.analysis.watch import is_watched
 from lockflight.policy.approvals.conditions import CONDITION as CONDITION
 from lockflight.policy.approvals.conditions import condition_of, describe_unmet, enforced_conditions
@@ -33,6 +30,9 @@ from lockflight.policy.approvals.required import (
     why_barred,
 )
 from lockflight.policy.calendar.times import local_or_utc
+from lockflight.policy.changes.asked import missing_approvals as missing_approvals
+from lockflight.policy.changes.asked import roles_asked as roles_asked
+from lockflight.policy.changes.asked import roles_required as roles_required
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
 from lockflight.policy.changes.emergency import (
     APPROVER,
@@ -575,33 +575,6 @@ def asked_to_confirm(change: ChangeRequest, release: Release | None) -> Iterator
     due = change.spec.schedule.end if change.spec.schedule else None
     for role in dict.fromkeys(each.role for each in change.status.unmet_conditions or ()):
         yield DecisionRequest(role, APPROVE, 1, barred_from_approving(change, release), frozenset(), due)
-
-
-def roles_asked(status: ChangeRequestStatus | RuleStatus | StandardChangeStatus) -> tuple[RoleCount, ...]:
-    """The roles that are asked to approve, with the number of approvals that each lacks."""
-    # An empty list may be absent, so only the required approvals show which version wrote the status of a change.
-    if status.missing_approvals or (isinstance(status, ChangeRequestStatus) and status.required_approvals):
-        return status.missing_approvals or ()
-    return tuple(RoleCount(role=role, count=count) for count, role in missing_approvals(status.approvals_summary))
-
-
-def roles_required(status: ChangeRequestStatus) -> tuple[RoleCount, ...]:
-    """The approvals that the change requires, or required when it ended."""
-    if status.required_approvals is not None:
-        return status.required_approvals
-    summary = _OLDER_SUMMARY.findall(status.approvals_summary or "")
-    return tuple(RoleCount(role=role, count=int(count)) for _, count, role in summary)
-
-
-_OLDER_SUMMARY: Final = re.compile(r"(\d+)/(\d+) ([-a-z0-9]+)")
-"""A role in the ``approvalsSummary`` of versions that stored nothing else. Finished changes are not written again."""
-
-
-def missing_approvals(summary: str | None) -> Iterator[tuple[int, str]]:
-    """How many approvals are missing, and in which role, in a status without ``missingApprovals``."""
-    for progress, need, role in _OLDER_SUMMARY.findall(summary or ""):
-        if int(progress) < int(need):
-            yield int(need) - int(progress), role
 
 
 def asked_to_sign_off(

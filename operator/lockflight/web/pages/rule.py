@@ -9,7 +9,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import BY_NAME, RULE_MODELS, Kind
 from lockflight.insight.views import rule as view
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, asked_to_approve_rule, why_closed
-from lockflight.policy.changes.lifecycle import roles_asked
+from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.environments.effective import upstream_environments
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent

@@ -1,0 +1,213 @@
+"""``board``: what runs where."""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from itertools import product
+from typing import Any
+
+import click
+
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import find
+from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.kinds import AUDIT_RECORD, Living
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.standardchange import StandardChange
+from lockflight.cli import output
+from lockflight.cli.app import App, command_options, pass_app
+from lockflight.cli.commands import Command, ForbiddenError
+from lockflight.cli.objects import list_all, note_missing_operator
+from lockflight.cli.options import root_option
+from lockflight.insight.views.board import Stack, archive_problems, by_name, stacks
+from lockflight.operations.reading import zone_of_stack
+from lockflight.policy.terms.commands import create_release_command
+
+_SIGNS = {"→": "is being promoted", "?": "is deployed, but its promotion is still open"}
+_CLUSTER_HEADERS = ("cluster", "stack", "environment", "application", "release")
+_UNREADABLE_HEADERS = ("kind", "namespace", "name", "problem")
+
+
+@click.command(cls=Command)
+@click.option("-A", "--all-namespaces", is_flag=True, help="All stacks.")
+@click.option("--by-cluster", is_flag=True, help="List what runs in each cluster.")
+@root_option
+@command_options
+@pass_app
+def board(app: App, *, all_namespaces: bool, by_cluster: bool, root: str) -> None:
+    """Show what runs where, and what each open promotion is waiting for.
+
+    An arrow marks a version that is being promoted, a question mark one that awaits sign-off. A rejected or failed
+    version is shown until another one is promoted. If neither -n nor your context names a stack, shows all of yours.
+    """
+    show_stacks(app, root, all_namespaces=all_namespaces, by_cluster=by_cluster)
+
+
+@dataclass(slots=True)
+class _Contents:
+    """What the board is made of, from one or several namespaces. None stands for all."""
+
+    namespaces: Sequence[str | None]
+    environments: list[Environment] = field(default_factory=list)
+    releases: list[Release] = field(default_factory=list)
+    promotions: list[Promotion] = field(default_factory=list)
+
+    @property
+    def objects(self) -> list[Living]:
+        return [*self.environments, *self.releases, *self.promotions]
+
+
+def _read(app: App, namespaces: Sequence[str | None]) -> _Contents:
+    contents = _Contents(namespaces)
+    for namespace in namespaces:
+        contents.environments += list_all(app, Environment, namespace)
+        contents.releases += list_all(app, Release, namespace)
+        contents.promotions += list_all(app, Promotion, namespace)
+    return contents
+
+
+def _read_board(app: App, namespace: str | None) -> _Contents:
+    """The namespace, or all for None. If that shows nothing, and was not chosen with ``-n``: the caller's stacks."""
+    if namespace is not None and app.chosen_namespace:
+        return _read(app, [app.namespace])
+    try:
+        contents = _read(app, [namespace])
+    except ForbiddenError:
+        if not (own_stacks := _readable_stacks(app, namespace)):
+            raise
+    else:
+        if namespace is None or contents.objects or not (own_stacks := _readable_stacks(app, namespace)):
+            return contents
+    return _read(app, own_stacks)
+
+
+def _readable_stacks(app: App, instead_of: str | None) -> Sequence[str | None]:
+    whereabouts = app.whereabouts
+    names = whereabouts.stacks if instead_of is None else whereabouts.stacks_instead_of(instead_of)
+    if instead_of is not None and names and whereabouts.sees_all:
+        return [None]
+    return [name for name in names if whereabouts.may_read(name)]
+
+
+def show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool = False) -> None:
+    """Print the board of the chosen stack, or of all."""
+    namespace = None if all_namespaces else app.chosen_namespace or app.api.namespace
+    contents = _read_board(app, namespace)
+    environments = contents.environments
+    listed = stacks(environments, contents.releases, contents.promotions)
+    unreadable = _unreadable(app, contents.namespaces, root, contents.objects)
+    is_one_stack = namespace is not None and contents.namespaces == [namespace]
+    for message in archive_problems(environments):
+        output.note(f"warning: {output.one_line(message)}")
+    if app.output == "csv":
+        output.show_csv(output.table(_CLUSTER_HEADERS, _cluster_rows(listed)))
+        for *_, problem in unreadable:
+            output.note(f"Unreadable: {problem}")
+        return
+    if app.as_data:
+        rows = [dict(zip(_UNREADABLE_HEADERS, row, strict=True)) for row in unreadable]
+        output.show_data(app, {"stacks": [stack.dump() for stack in listed]} | ({"unreadable": rows} if rows else {}))
+        return
+    for *_, problem in unreadable:
+        output.line(f"Unreadable: {problem}")
+    if not listed and not unreadable:
+        output.note(_advise_on_empty_board(app, namespace))
+    if by_cluster and listed:
+        output.show_table(output.table(_CLUSTER_HEADERS, _cluster_rows(listed)))
+        note_missing_operator(app, root)
+        return
+    for index, stack in enumerate(listed):
+        if index:
+            click.echo()
+        if not is_one_stack:
+            output.heading(stack.name)
+        _show_board(app, stack, root)
+    note_missing_operator(app, root)
+
+
+def _advise_on_empty_board(app: App, namespace: str | None) -> str:
+    if namespace is not None and app.whereabouts.stacks_instead_of(namespace):
+        return app.whereabouts.advise(namespace)
+    return "no environments in this namespace: choose a stack with -n or -A, or create one: lockflight stack init NAME"
+
+
+def _unreadable(app: App, namespaces: Sequence[str | None], root: str, objects: list[Living]) -> list[tuple[str, ...]]:
+    """What this program or the operator cannot read in the stacks, or among the rules for all stacks."""
+    places: list[tuple[Any, str | None]] = [
+        *product((ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange), namespaces)
+    ]
+    if not {None, root} & set(namespaces):
+        places += [(model, root) for model in (Environment, FreezeWindow, ReleaseCalendar)]
+    for model, place in places:
+        with suppress(ForbiddenError):
+            objects += list_all(app, model, place)
+    rows = dict(app.unreadable)
+    for obj in objects:
+        meta = obj.metadata
+        if marked := find(obj.status.conditions, reasons.READABLE):
+            rows[obj.kind, meta.namespace, meta.name] = f"{obj.kind} {meta.name}: {marked.message}"
+        trail = find(obj.status.conditions, reasons.AUDIT_TRAIL_READABLE)
+        if trail is not None and trail.status == "False":
+            rows[AUDIT_RECORD.name, meta.namespace, ""] = trail.message
+    return sorted((*key, problem) for key, problem in rows.items())
+
+
+def _cluster_rows(stacks: Sequence[Stack]) -> list[list[str]]:
+    """One row for each application in an environment, the hub first."""
+    rows = []
+    for stack in stacks:
+        for environment in (each for e in stack.environments for each in e.by_cluster()):
+            name, status = environment.metadata.name, environment.status
+            in_cluster = environment.with_fields(status=status.with_fields(targets=environment.targets))
+            cells = replace(stack, environments=(in_cluster,)).cells()
+            rows += [
+                (environment.cluster, stack.name, name, application, cells[application, name].text)
+                for application in stack.applications
+                if (application, name) in cells
+            ]
+    return [[cluster or "the hub", *cells] for cluster, *cells in sorted(rows, key=lambda row: row[0])]
+
+
+def _note_signs(stack: Stack) -> None:
+    """Explain the signs that occur in the cells."""
+    texts = [part.text for cell in stack.cells().values() for part in cell.parts]
+    meanings = [f"{sign} {meaning}" for sign, meaning in _SIGNS.items() if any(sign in text for text in texts)]
+    if meanings:
+        output.note(f"({'; '.join(meanings)})")
+
+
+def _show_board(app: App, stack: Stack, root: str) -> None:
+    names = [e.metadata.name for e in stack.environments]
+    cells = stack.cells()
+    rows = [
+        [each, *(cells[each, name].text if (each, name) in cells else "-" for name in names)]
+        for each in stack.applications
+    ]
+    output.show_table(output.table(["application", *names], rows))
+    _note_signs(stack)
+    if not rows:
+        output.note(f"no releases yet: create one with {create_release_command(stack.name)}")
+    if setbacks := stack.setbacks():
+        zone = zone_of_stack(app, root, stack.name)
+        click.echo()
+        for (application, environment), fate in setbacks.items():
+            output.line(f"{application} {fate.version} in {environment}: {fate.describe(zone)}")
+    listed = by_name((*stack.moving, *stack.turned_away))
+    if listed:
+        click.echo()
+        lines = [
+            (
+                m.promotion.metadata.name,
+                m.environment,
+                m.phase,
+                output.age(m.promotion.metadata.creation_timestamp, app.now()),
+                m.why,
+            )
+            for m in listed
+        ]
+        output.show_table(output.brief_table(["promotion", "environment", "phase", "age", "why"], lines))
+        output.note(f"for details and next steps: {app.command_in(stack.name, 'why PROMOTION')}")

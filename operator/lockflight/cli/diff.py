@@ -1,0 +1,98 @@
+"""``diff``: what a change modifies."""
+
+from zoneinfo import ZoneInfo
+
+import click
+
+from lockflight.api.changerequest import ChangePlan, ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.cli import output
+from lockflight.cli.app import App, command_options, pass_app
+from lockflight.cli.commands import Command, NotFoundError
+from lockflight.cli.objects import get, list_all
+from lockflight.cli.options import change_argument
+from lockflight.insight.views import change as change_view
+from lockflight.insight.views.change import ChangeDiff, EnvironmentDiff
+from lockflight.insight.views.drift import FINDING_HEADERS, finding_rows
+from lockflight.operations.agenda import ServerListing, read_histories
+from lockflight.operations.reading import zone_of_stack
+from lockflight.policy.plans.whole_difference import WholeDifference
+
+
+@click.command(cls=Command)
+@change_argument
+@command_options
+@pass_app
+def diff(app: App, change: str) -> None:
+    """Show exactly what a change would modify. This is what gets approved.
+
+    Lists the objects and fields that would change in each environment, with current and new values, also
+    those that other commands and the web pages leave out. Values of Secrets are never shown.
+    """
+    change_diff = read_change_diff(app, get(app, ChangeRequest, change))
+    if app.as_data:
+        output.show_data(app, change_diff.dump())
+    else:
+        show_change_diff(change_diff, zone_of_stack(app), whole=True)
+
+
+def read_change_diff(app: App, change: ChangeRequest) -> ChangeDiff:
+    """Read everything that is shown about a change."""
+    stack = change.metadata.namespace
+    (change,) = read_histories(ServerListing(app), (change,))
+    environments = {e.metadata.name: e for e in list_all(app, Environment, stack)}
+    return change_view.change_diff(change, _maybe_release(app, change), environments, list_all(app, Promotion, stack))
+
+
+def _maybe_release(app: App, change: ChangeRequest) -> Release | None:
+    if not change.spec.release:
+        return None
+    try:
+        return get(app, Release, change.spec.release)
+    except NotFoundError:
+        return None
+
+
+def show_change_diff(change_diff: ChangeDiff, zone: ZoneInfo | None, *, whole: bool = False) -> None:
+    """Print the differences as text, with times in ``zone``. Unless ``whole``, a large difference is cut."""
+    output.heading(change_view.title(change_diff.change))
+    output.facts(change_view.facts(change_diff, zone))
+    for row in change_diff.environments:
+        click.echo()
+        _show_environment(row, change_diff.change, whole=whole)
+    if findings := finding_rows(change_diff.change, zone):
+        output.show_table(output.table(FINDING_HEADERS, findings))
+    click.echo()
+    output.heading(change_view.approvals_title(change_diff.change))
+    for text in change_view.approvals(change_diff):
+        output.line(text, 2)
+
+
+def _show_environment(row: EnvironmentDiff, change: ChangeRequest, *, whole: bool) -> None:
+    output.heading(change_view.environment_title(row, change))
+    if row.summary:
+        output.line(row.summary, 2)
+    if note := change_view.drift_note(row):
+        output.line(note, 2)
+    for text in (*change_view.removed_notes(row), *change_view.immutable_notes(row)):
+        output.line(text, 2)
+    if row.changes is not None and change.spec.activity is None:
+        difference = change_view.whole_difference(row.changes) if whole else None
+        _show_fields(row.changes, change, difference, change_view.field_headers(row))
+    if row.secrets:
+        output.line(row.secrets, 2)
+
+
+def _show_fields(
+    plan: ChangePlan, change: ChangeRequest, whole: WholeDifference | None, headers: tuple[str, ...]
+) -> None:
+    if whole is not None:
+        # A table would break long paths and values.
+        for depth, text in change_view.whole_lines(whole.changes):
+            output.line(text, 2 + 2 * depth)
+    elif plan.changes:
+        output.show_table(output.table(headers, change_view.field_rows(plan)))
+    for text in change_view.field_notes(plan, change) if whole is None else change_view.whole_notes(whole):
+        output.line(text, 2)

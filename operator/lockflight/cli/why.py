@@ -1,0 +1,184 @@
+"""``why``: what a promotion or release waits for."""
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+import click
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Outcome, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.cli import output
+from lockflight.cli.app import App, command_options, pass_app
+from lockflight.cli.commands import Command, ForbiddenError, NotFoundError
+from lockflight.cli.objects import get, list_all, note_missing_operator
+from lockflight.cli.options import promotion_or_release_argument, root_option
+from lockflight.insight.views import measurements
+from lockflight.insight.views import promotion as promotion_view
+from lockflight.insight.views.headline import since_then
+from lockflight.insight.views.tools import describe_tools
+from lockflight.operations.reading import read_fates, readable_objects, zone_of_stack
+from lockflight.policy.environments.fates import Fates
+
+if TYPE_CHECKING:
+    from lockflight.policy.promotion.dead_ends import DeadEnd
+
+_LONG_MESSAGE = 80
+_COLOURS = {Outcome.PASSED: "green", Outcome.NOT_APPLICABLE: None, Outcome.WAITING: "yellow", Outcome.DENIED: "red"}
+
+
+@click.command(cls=Command)
+@promotion_or_release_argument
+@click.option(
+    "--all",
+    "everything",
+    is_flag=True,
+    help="Also show gates that do not apply or wait for a cluster, and all measurements.",
+)
+@root_option
+@command_options
+@pass_app
+def why(app: App, promotion: str, root: str, *, everything: bool) -> None:
+    """Explain what a promotion or release is waiting for, gate by gate.
+
+    For each closed gate, shows what to do next, and when it is checked again if it can open by itself. For a
+    release, explains its open promotions or, if there are none, its latest one. With -o json, these are in items.
+    """
+    explain_named(app, promotion, root, everything=everything)
+
+
+def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
+    """Explain the promotion with this name, or else the release."""
+    try:
+        current = get(app, Promotion, name)
+    except NotFoundError as error:
+        if any(release.metadata.name == name for release in list_all(app, Release, app.namespace)):
+            _explain_release(app, name, root, everything=everything)
+            return
+        if any(change.metadata.name == name for change in readable_objects(app, ChangeRequest, app.namespace)):
+            msg = f"{name} is a change: to see who still has to approve it, run {app.command(f'diff {name}')}"
+            raise NotFoundError(msg) from error
+        raise
+    if app.as_data:
+        output.show_data(app, _dump(current, read_fates(app)))
+    else:
+        _explain(app, current, root, everything=everything)
+
+
+def _explain_release(app: App, release: str, root: str, *, everything: bool) -> None:
+    promotions = [p for p in list_all(app, Promotion, app.namespace) if p.spec.release_ref.name == release]
+    promotions.sort(key=lambda p: (str(p.metadata.creation_timestamp), str(p.status.finished_at)))
+    open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
+    shown = open_promotions or promotions[-1:]
+    ends = _dead_ends(app, release, root)
+    if app.as_data:
+        stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
+        fates = read_fates(app)
+        items = [_dump(each, fates) for each in shown]
+        output.show_data(app, {"release": release, "items": items} | ({"stops": stops} if stops else {}))
+        return
+    for index, each in enumerate(shown):
+        if index:
+            click.echo()
+        _explain(app, each, root, everything=everything)
+    explained = {each.spec.environment_ref.name for each in shown}
+    _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
+    if not open_promotions:
+        command = app.command(f"plan {release} --env ENVIRONMENT")
+        output.note(f"{release} has no open promotion; to see what an environment needs: {command}")
+
+
+def _dump(promotion: Promotion, fates: Fates) -> dict[str, object]:
+    fate = fates.of_promotion(promotion)
+    return promotion_view.dump(promotion) | ({"fate": fate.dump()} if fate is not None else {})
+
+
+def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
+    # Only this question needs the gates.
+    from lockflight.operations.dead_ends import read_way
+    from lockflight.policy.promotion.dead_ends import find_dead_end
+
+    way = read_way(app, release, root)
+    if way is None:
+        return []
+    by_tier = sorted(way.effective_environments.values(), key=lambda each: (each.spec.tier.rank, each.name))
+    in_use = (each.name for each in by_tier if not each.spec.retired)
+    return list(dict.fromkeys(end for name in in_use if (end := find_dead_end(way, name, app.now())) is not None))
+
+
+def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
+    fates, zone = read_fates(app), zone_of_stack(app, root)
+    output.heading(promotion_view.title(current, fates.of_promotion(current)))
+    gates = promotion_view.gates(current, zone, everything=everything)
+    for text in since_then(current, fates, zone):
+        output.line(text, 2)
+    for text in (*promotion_view.summary(current, _environment_of(app, current)), *describe_tools(current)):
+        output.line(_without_repetition(text, gates, "stopped at gate"), 2)
+    if current.status.phase is Phase.AWAITING_SIGN_OFF:
+        role = promotion_view.role_to_sign_off(current)
+        output.line(f"next: {app.command(f'sign-off {current.metadata.name} --role {role}')}", 2)
+    rows = promotion_view.progress(current)
+    if current.status.execution is not None:
+        click.echo()
+        output.show_table(output.table(promotion_view.PROGRESS_HEADERS, rows))
+    for title, lines in promotion_view.logs(current):
+        _show_section(title, lines)
+    for series in measurements.series_of(current):
+        _show_section(f"Metrics: {series.title}", measurements.details(series, zone, last=None if everything else 10))
+    # Gates only matter before the deployment starts.
+    _show_gates("Closed", [g for g in gates if g.closed])
+    if not everything and (unjudged := promotion_view.waiting_for_cluster(current)):
+        _show_section("Checked when the cluster is back", [", ".join(unjudged)])
+    _show_gates(
+        "Open" if current.status.execution is None else "Open when it started", [g for g in gates if not g.closed]
+    )
+    forecast = (_without_repetition(text, gates, "see gate") for text in promotion_view.forecast(current, zone))
+    _show_section("Forecast", forecast)
+    _show_path_ahead(app, current)
+    if not (current.status.phase and current.status.phase.final):
+        note_missing_operator(app, root)
+
+
+def _without_repetition(text: str, gates: Iterable[promotion_view.GateView], reference: str) -> str:
+    """The text with a reference in place of each long message that is shown with its closed gate."""
+    for gate in (each.gate for each in gates if each.closed and len(each.gate.message) > _LONG_MESSAGE):
+        text = text.replace(f"{gate.name}: {gate.message}", f"{reference} {gate.name}")
+    return text
+
+
+def _environment_of(app: App, promotion: Promotion) -> Environment | None:
+    with suppress(NotFoundError, ForbiddenError):
+        return get(app, Environment, promotion.spec.environment_ref.name)
+    return None
+
+
+def _show_path_ahead(app: App, promotion: Promotion) -> None:
+    try:
+        release = get(app, Release, promotion.spec.release_ref.name)
+    except NotFoundError:
+        return
+    verb = "stop" if any(obstacle.waits for obstacle in release.status.obstacles) else "reject"
+    _show_section(f"Later environments will {verb} this release", promotion_view.ahead(promotion, release))
+
+
+def _show_section(title: str, lines: Iterable[str]) -> None:
+    for index, text in enumerate(lines):
+        if not index:
+            click.echo()
+            output.heading(title)
+        output.line(text, 2)
+
+
+def _show_gates(title: str, rows: Sequence[promotion_view.GateView]) -> None:
+    if rows:
+        click.echo()
+        output.heading(title)
+    for row in rows:
+        outcome = row.gate.outcome
+        click.echo(f"  {click.style(promotion_view.MARKS[outcome], fg=_COLOURS[outcome])} {output.one_line(row.text)}")
+        if row.next_step:
+            output.line(f"next: {row.next_step}", 6)
+        if row.next_check:
+            output.line(f"next check: {row.next_check}", 6)

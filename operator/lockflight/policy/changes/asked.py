@@ -1,0 +1,37 @@
+"""The approvals that a status asks for, also one that an earlier version wrote."""
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from lockflight.api.changerequest import ChangeRequestStatus
+from lockflight.api.common import RoleCount
+from lockflight.api.governance import RuleStatus
+from lockflight.api.standardchange import StandardChangeStatus
+
+
+def roles_asked(status: ChangeRequestStatus | RuleStatus | StandardChangeStatus) -> tuple[RoleCount, ...]:
+    """The roles that are asked to approve, with the number of approvals that each lacks."""
+    # An empty list may be absent, so only the required approvals show which version wrote the status of a change.
+    if status.missing_approvals or (isinstance(status, ChangeRequestStatus) and status.required_approvals):
+        return status.missing_approvals or ()
+    return tuple(RoleCount(role=role, count=count) for count, role in missing_approvals(status.approvals_summary))
+
+
+def roles_required(status: ChangeRequestStatus) -> tuple[RoleCount, ...]:
+    """The approvals that the change requires, or required when it ended."""
+    if status.required_approvals is not None:
+        return status.required_approvals
+    summary = _OLDER_SUMMARY.findall(status.approvals_summary or "")
+    return tuple(RoleCount(role=role, count=int(count)) for _, count, role in summary)
+
+
+_OLDER_SUMMARY: Final = re.compile(r"(\d+)/(\d+) ([-a-z0-9]+)")
+"""A role in the ``approvalsSummary`` of versions that stored nothing else. Finished changes are not written again."""
+
+
+def missing_approvals(summary: str | None) -> Iterator[tuple[int, str]]:
+    """How many approvals are missing, and in which role, in a status without ``missingApprovals``."""
+    for progress, need, role in _OLDER_SUMMARY.findall(summary or ""):
+        if int(progress) < int(need):
+            yield int(need) - int(progress), role
