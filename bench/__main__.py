@@ -64,7 +64,7 @@ def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> 
     if "promotions" in chosen.only:
         if chosen.rounds:
             rounds = one_by_one(w, applications[0], chosen.rounds)
-            yield from _pairs("approval to applied release, one at a time, median", rounds)
+            yield from _pairs("approval to applied release, one at a time, median", rounds, goal="0.6")
         for number, count in enumerate(chosen.at_once):
             yield from _burst(w, f"{count} at once", applications[:count], f"2.{number}.0", chosen)
             if number == 0 and not chosen.no_upgrades:
@@ -101,12 +101,12 @@ def _burst(w: World, what: str, applications: Sequence[str], version: str, chose
     yield meter.peak_row("600 MiB")
 
 
-def _pairs(what: str, found: Sequence[Measured]) -> list[Row]:
+def _pairs(what: str, found: Sequence[Measured], goal: str = "1.0") -> list[Row]:
     middle = statistics.median
     ours, plain = middle(m.ours for m in found), middle(m.plain for m in found)
     cpu, plain_cpu = middle(m.ours_cpu for m in found), middle(m.plain_cpu for m in found)
     return [
-        (what, f"{ours:.2f} s", f"{plain:.2f} s", f"{middle(m.ratio for m in found):.2f}", "1.0"),
+        (what, f"{ours:.2f} s", f"{plain:.2f} s", f"{middle(m.ratio for m in found):.2f}", goal),
         (
             "  CPU time of all processes",
             f"{cpu:.2f} s",
