@@ -39,6 +39,8 @@ IDLE_SECONDS = 300
 _IDLE_SECONDS_BEFORE = 90
 """At most, at the smaller sizes."""
 _MAX_WAIT = 240
+_BUSY_SHARE = 0.3
+"""Of a core."""
 _ROOT = "lockflight-system"
 _API = "lockflight.dev/v1alpha1"
 _APPLICATION = "payments"
@@ -95,7 +97,7 @@ def _measure_size(
         first_term = _term(fleet)
         with _step("the operator evaluates everything, and compares each target"):
             _wait_for_each(fleet, log, _compares, "a comparison")
-            wait_until_quiet(cluster.audit_log, limit=_MAX_WAIT)
+            _wait_until_idle(fleet)
         yield from _freeze(fleet, freezes)
         yield from _idle(fleet, idle_seconds)
         renewals = [r.answered for r in log.of_operator() if r.resource == "leases" and r.verb == "update"]
@@ -126,7 +128,7 @@ def _freeze(fleet: _Fleet, freezes: dict[int, float]) -> Iterator[Row]:
 def _seconds_until_shown(fleet: _Fleet, log: AuditLog, phase: str) -> float:
     """Until the last update of a promotion. That is read from the audit log, because polling would slow it down."""
     _wait_for_each(fleet, log, _updates_promotion, f"phase {phase}")
-    wait_until_quiet(fleet.cluster.audit_log, limit=_MAX_WAIT)
+    _wait_until_idle(fleet)
     waiting = fleet.api.send("GET", f"/apis/{_API}/promotions?fieldSelector=metadata.name={_WAITING}")["items"]
     phases = Counter(promotion["status"]["phase"] for promotion in waiting)
     if phases != {phase: fleet.size}:
@@ -175,6 +177,17 @@ def _wait_for_each(fleet: _Fleet, log: AuditLog, matches: Callable[[Request], bo
         return len(seen) >= fleet.size
 
     until(has_all, f"{what} in {fleet.size} stacks", _MAX_WAIT, pause=1)
+
+
+def _wait_until_idle(fleet: _Fleet) -> None:
+    """Much of the operator's work writes nothing, but would slow down the next measurement."""
+
+    def is_idle() -> bool:
+        began, used = monotonic(), cpu_of(fleet.operator.process.pid)
+        wait_until_quiet(fleet.cluster.audit_log, limit=_MAX_WAIT)
+        return (cpu_of(fleet.operator.process.pid) - used) / (monotonic() - began) < _BUSY_SHARE
+
+    until(is_idle, "an idle operator", _MAX_WAIT)
 
 
 def _longest_gap(times: Sequence[datetime]) -> float:
