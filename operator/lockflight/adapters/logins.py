@@ -21,6 +21,7 @@ from lockflight.ports.operator import Clock
 
 _DOCKER_HUB_HOSTS: Final = (f"index.{DOCKER_HUB}", f"registry-1.{DOCKER_HUB}")
 _DOCKER_HUB_KEY: Final = f"https://index.{DOCKER_HUB}/v1/"
+"""The key under which Docker and Helm store a login for Docker Hub. No request goes there."""
 _STORED: Final = "the Secret that registryCredentials.secretName names"
 _RIGHTS: Final = {
     Cloud.AWS: "ecr:BatchGetImage and ecr:GetDownloadUrlForLayer",

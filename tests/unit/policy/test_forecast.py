@@ -8,6 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lockflight.api import reasons
+from lockflight.api.common import MAX_ROLE_COUNT
 from lockflight.policy.forecast.forecast import HORIZON, StartForecast, forecast_start, promotion_forecast
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
@@ -68,6 +69,13 @@ def test_the_forecast_assumes_that_people_act() -> None:
     found = forecast_start(soaking(changes=(change(approvals=[approval("alice@example")]),)), NOW)
     assert [(row.who, row.what) for row in found.people] == [("cab", "1 of 2 approvals of chg-1042")]
     assert found.start == NOW + hours(24)
+
+
+def test_enough_people_are_assumed_for_the_largest_counts():
+    needs = [{"role": role, "count": MAX_ROLE_COUNT} for role in ("cab", "security")]
+    strict = environment(changeControl={"normal": {"approvals": needs}})
+    found = forecast_start(world(environment=strict, changes=(change(approvals=[]),)), NOW)
+    assert (found.start, found.resolved_gates, who(found)) == (NOW, frozenset(), ["cab", "security"])
 
 
 def test_people_roll_back_by_hand_if_helm_cannot() -> None:

@@ -1,4 +1,7 @@
-"""The approvals that a status asks for, also one that an earlier version wrote."""
+"""The approvals that a status asks for, also one that an earlier version wrote.
+
+Not in ``lifecycle``, so that commands that only show a status do not import the rules for approvals.
+"""
 
 import re
 from collections.abc import Iterator
