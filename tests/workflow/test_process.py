@@ -1,72 +1,12 @@
 """The process that ``process init`` writes, with the real chart and the operator in memory."""
 
-from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
-from lockflight.cli.stack import render_stack
 from tests.documents import ROOT as REPOSITORY
-from tests.documents import parsed
-from tests.unit.charts import helm
-from tests.unit.cli.fakes import Clock, FakeApi, data, run
-from tests.workflow.bank import BOARD, Bank
-from tests.workflow.world import ROOT, FakeWorld
-
-HELM = str(helm.HELM)
-
-
-class Company(Bank):
-    """A company that has applied its new process."""
-
-    def __init__(self, folder: Path, now: str, *options: str) -> None:
-        FakeWorld.__init__(self)
-        self.folder = folder
-        self.clock.move_to(datetime.fromisoformat(now).replace(tzinfo=UTC))
-        place = ("--time-zone", "Europe/Berlin", "--country", "DE")
-        self.process_command("init", "--team", "payments", *place, *options, "--offline", "--helm", HELM)
-        self.apply_text((folder / "rules.yaml").read_text())
-        self.apply_text(render_stack(HELM, ROOT, parsed((folder / "teams/payments.yaml").read_text())[0]))
-
-    def process_command(self, command: str, *options: str) -> str:
-        clock = Clock()
-        clock.time = self.clock.now()
-        result = run(FakeApi(), "process", command, str(self.folder), *options, clock=clock)
-        assert result.exit_code == 0, result.output
-        return result.stdout
-
-    def apply_text(self, text: str) -> None:
-        stored = {
-            (raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"]): raw for raw in self.cluster.all_raw()
-        }
-        for obj in parsed(text):
-            meta = obj["metadata"]
-            if obj["kind"] == "Namespace":
-                labels = {key.removeprefix("lockflight.dev/"): value for key, value in meta["labels"].items()}
-                wanted = {key: labels[key] for key in ("stack", "environment", "tier") if key in labels}
-                self.cluster.put_namespace(meta["name"], **wanted)
-            elif obj["apiVersion"].startswith("lockflight.dev/"):
-                meta.setdefault("annotations", {})["lockflight.dev/creator"] = "platform"
-                self.cluster.put(
-                    {**stored.get((obj["kind"], meta["namespace"], meta["name"]), obj), "spec": obj["spec"]}
-                )
-
-    async def tested(self, version: str, **spec: object) -> str:
-        release = await self.build("payments", version, **spec)
-        await self.sign_off(f"{release}-system-test", "quinn", "qa")
-        await self.promote(release, "uat")
-        await self.settle()
-        return release
-
-    async def approved(self, name: str, release: str, strategy: str = "Uninstall", **spec: object) -> str:
-        await self.ask(name, release, strategy, **spec)
-        self.decide("ChangeRequest", "payments", name, *BOARD)
-        promotion = await self.promote(release, "production")
-        await self.settle()
-        return promotion
-
-    def waiting_rules(self) -> set[str]:
-        return {each["rule"] for each in data(self.read("process", "check", "-o", "json"))["approvals"]}
+from tests.unit.cli.fakes import FakeApi, run
+from tests.workflow.company import HELM, Company
 
 
 async def test_a_release_takes_its_train_and_only_a_hotfix_passes_the_year_end_freeze(tmp_path: Path) -> None:

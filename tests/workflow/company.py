@@ -1,0 +1,81 @@
+"""A company under the rules that ``process init`` writes, with the real chart and the operator in memory."""
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+from lockflight.cli.stack import render_stack
+from tests.documents import parsed
+from tests.unit.charts import helm
+from tests.unit.cli.fakes import Clock, FakeApi, data, run
+from tests.workflow.bank import BOARD, Bank
+from tests.workflow.world import ROOT, FakeWorld
+
+HELM = str(helm.HELM)
+
+
+class Company(Bank):
+    """A company that has applied its new process."""
+
+    def __init__(self, folder: Path, now: str, *options: str) -> None:
+        FakeWorld.__init__(self)
+        self.folder = folder
+        self.clock.move_to(datetime.fromisoformat(now).replace(tzinfo=UTC))
+        place = ("--time-zone", "Europe/Berlin", "--country", "DE")
+        self.process_command("init", "--team", "payments", *place, *options, "--offline", "--helm", HELM)
+        self.apply_text((folder / "rules.yaml").read_text())
+        self.apply_text(render_stack(HELM, ROOT, parsed((folder / "teams/payments.yaml").read_text())[0]))
+
+    def process_command(self, command: str, *options: str) -> str:
+        clock = Clock()
+        clock.time = self.clock.now()
+        result = run(FakeApi(), "process", command, str(self.folder), *options, clock=clock)
+        assert result.exit_code == 0, result.output
+        return result.stdout
+
+    def apply_text(self, text: str) -> None:
+        stored = {
+            (raw["kind"], raw["metadata"]["namespace"], raw["metadata"]["name"]): raw for raw in self.cluster.all_raw()
+        }
+        for obj in parsed(text):
+            meta = obj["metadata"]
+            if obj["kind"] == "Namespace":
+                labels = {key.removeprefix("lockflight.dev/"): value for key, value in meta["labels"].items()}
+                wanted = {key: labels[key] for key in ("stack", "environment", "tier") if key in labels}
+                self.cluster.put_namespace(meta["name"], **wanted)
+            elif obj["apiVersion"].startswith("lockflight.dev/"):
+                meta.setdefault("annotations", {})["lockflight.dev/creator"] = "platform"
+                self.cluster.put(
+                    {**stored.get((obj["kind"], meta["namespace"], meta["name"]), obj), "spec": obj["spec"]}
+                )
+
+    async def tested(self, version: str, **spec: object) -> str:
+        release = await self.build("payments", version, **spec)
+        await self.sign_off(f"{release}-system-test", "quinn", "qa")
+        await self.promote(release, "uat")
+        await self.settle()
+        return release
+
+    async def approved(self, name: str, release: str, strategy: str = "Uninstall", **spec: object) -> str:
+        await self.ask(name, release, strategy, **spec)
+        self.decide("ChangeRequest", "payments", name, *BOARD)
+        promotion = await self.promote(release, "production")
+        await self.settle()
+        return promotion
+
+    def waiting_rules(self) -> set[str]:
+        return {each["rule"] for each in data(self.read("process", "check", "-o", "json"))["approvals"]}
+
+
+async def live(folder: Path) -> Company:
+    """February 1, with 1.0.0 in production. Train 2027.02 has its cut-off on the 15th, UAT 16th, production 23rd."""
+    company = Company(folder, "2027-01-11T09:00", "--first-release", "2027-01-26")
+    await company.settle()
+    await company.approve_rules()
+    release = await company.tested("1.0.0")
+    await company.until("2027-01-20")
+    await company.accept(release, "business")
+    await company.approved("chg-1", release)
+    await company.until("2027-01-26")
+    await company.until("2027-02-01")
+    assert await company.running("production") == {"app": "1.0.0"}
+    return company
