@@ -563,6 +563,7 @@ class Boarded(Schema):
         (), description="Trains that the release missed."
     )
     moved: bool | None = Field(None, description="true: these are the times of movedTrains in the calendar.")
+    missed_at: Time | None = Field(None, description="When the last train left without the release.")
 
 
 class BackMerge(Schema):

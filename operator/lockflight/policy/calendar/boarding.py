@@ -38,24 +38,43 @@ def calendar_key(calendar: ReleaseCalendar) -> str:
 def assign_train(release: Release, calendar: ReleaseCalendar, now: datetime) -> TrainAssignment:
     """The train of ``release`` at ``now``. A train in its status is kept until it has left.
 
+    A train that is moved after it has left gets back the releases that missed it.
+
     Raises InvalidTime, and UnknownTrain if spec.train does not exist.
     """
     calendar_trains, created = trains(calendar), release.metadata.creation_timestamp or now
     assigned = next((row for row in release.status.trains if row.calendar == calendar_key(calendar)), None)
-    assigned = _follow_move(calendar_trains, calendar, assigned) if assigned is not None else None
     ignored = None
     if assigned is None:
         train, ignored = _requested_train(
             calendar_trains, release.spec.train, _first_train_for(calendar_trains, created)
         )
         assigned = _row(calendar, train)
+    else:
+        assigned = _follow_move(calendar_trains, calendar, _return_to_missed(calendar_trains, calendar, assigned, now))
     if now >= assigned.production_until:
         next_train = next(t for t in calendar_trains.since(_day(calendar_trains, now)) if now < t.until)
-        assigned = _row(calendar, next_train, (*assigned.missed, assigned.name)[-_MISSED:])
+        missed_at = max(assigned.production_until, _end_of_previous(calendar_trains, next_train, now))
+        assigned = _row(calendar, next_train, (*assigned.missed, assigned.name)[-_MISSED:], missed_at)
     late_for = _late_for(calendar_trains, created, now)
     # A release keeps its train when the cut-off is moved to before its creation.
     is_earlier = late_for is not None and late_for.name != assigned.name and late_for.until < assigned.production_until
     return TrainAssignment(assigned, late_for if is_earlier else None, ignored)
+
+
+def _return_to_missed(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarded, now: datetime) -> Boarded:
+    """The train that the release missed last, if that was moved and has time left; otherwise ``row``."""
+    if not row.missed or calendar_trains.moved_to(row.missed[-1]) is None:
+        return row
+    train, missed = calendar_trains.find_train(row.missed[-1], row.production), row.missed[:-1]
+    # After a change of the cadence, a later train may have that name.
+    if train is None or now >= train.until or train.production >= row.production:
+        return row
+    return _row(calendar, train, missed, _end_of_previous(calendar_trains, train, now) if missed else None)
+
+
+def _end_of_previous(calendar_trains: Trains, train: Train, now: datetime) -> datetime:
+    return min(calendar_trains.train(train.index - 1).until, now)
 
 
 def _follow_move(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarded) -> Boarded:
@@ -64,7 +83,7 @@ def _follow_move(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarde
     if not is_moved and not row.moved:
         return row
     train = calendar_trains.find_train(row.name, row.production)
-    return _row(calendar, train, row.missed, moved=is_moved) if train is not None else row
+    return _row(calendar, train, row.missed, row.missed_at) if train is not None else row
 
 
 def _first_train_for(calendar_trains: Trains, created: datetime) -> Train:
@@ -103,9 +122,9 @@ def _day(calendar_trains: Trains, when: datetime) -> date:
 
 
 def _row(
-    calendar: ReleaseCalendar, train: Train, missed: tuple[str, ...] = (), *, moved: bool | None = None
+    calendar: ReleaseCalendar, train: Train, missed: tuple[str, ...] = (), missed_at: datetime | None = None
 ) -> Boarded:
-    moved = trains(calendar).moved_to(train.name) is not None if moved is None else moved
+    moved = trains(calendar).moved_to(train.name) is not None
     return Boarded(
         calendar=calendar_key(calendar),
         name=train.name,
@@ -115,4 +134,5 @@ def _row(
         production_until=train.until,
         missed=missed,
         moved=moved or None,
+        missed_at=missed_at,
     )

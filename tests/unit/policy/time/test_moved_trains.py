@@ -74,6 +74,20 @@ def test_a_release_moves_with_its_train_and_back() -> None:
     assert assign_train(again, before, NOW).row == first
 
 
+def test_a_train_that_is_moved_after_its_time_gets_back_only_what_missed_it() -> None:
+    mine, after = release("1.0.0"), datetime(2027, 1, 4, tzinfo=UTC)
+    first = assign_train(mine, calendar(), NOW).row
+    mine = mine.with_fields(status=mine.status.with_fields(trains=(first,)))
+    missed = assign_train(mine, calendar(), after).row
+    assert (missed.name, missed.missed_at) == ("2027.01", first.production_until)
+    left = mine.with_fields(status=mine.status.with_fields(trains=(missed,)))
+    back = assign_train(left, calendar(**moved()), after).row
+    assert (back.name, back.missed, back.missed_at) == ("2026.13", (), None)
+    assert assign_train(left, calendar(**moved()), back.production_until).row.name == "2027.01"
+    later = mine.with_fields(status=mine.status.with_fields(trains=(missed.with_fields(missed=()),)))
+    assert assign_train(later, calendar(**moved()), after).row.name == "2027.01"
+
+
 def test_past_trains_keep_their_names_when_the_cadence_changes() -> None:
     old = calendar()
     march = datetime(2027, 3, 5, tzinfo=UTC)
