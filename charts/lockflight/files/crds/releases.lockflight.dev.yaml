@@ -2011,6 +2011,11 @@ spec:
                         type: string
                       maxItems: 16
                       type: array
+                    missedAt:
+                      description: When the last train left without the release.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     moved:
                       description: 'true: these are the times of movedTrains in the
                         calendar.'
