@@ -100,9 +100,11 @@ spec:
                       type: string
                     purpose:
                       description: 'Operations: staff who operate the environment. They may have more access than the
-                        tier allows, but cannot create Releases.'
+                        tier allows, but cannot create Releases. Administration: the same for administrators of the cluster,
+                        whose wildcards do not count as a right to create Releases.'
                       enum:
                       - Operations
+                      - Administration
                       type: string
                     subjects:
                       description: Subjects with this level.
@@ -146,7 +148,7 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - fieldPath: .subjects
-                    message: 'purpose Operations is only for groups and service accounts: remove subjects of kind User'
+                    message: 'a purpose is only for groups and service accounts: remove subjects of kind User'
                     rule: '!has(self.purpose) || self.subjects.all(s, s.kind != ''User'')'
                 maxItems: 16
                 type: array

@@ -1,9 +1,13 @@
 """A company under the rules that ``process init`` writes, with the real chart and the operator in memory."""
 
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
+from lockflight.api.promotion import Phase, Promotion
 from lockflight.cli.stack import render_stack
+from lockflight.policy.approvals.external import running_verifications
 from tests.documents import parsed
 from tests.unit.charts import helm
 from tests.unit.cli.fakes import Clock, FakeApi, data, run
@@ -11,19 +15,52 @@ from tests.workflow.bank import BOARD, Bank
 from tests.workflow.world import ROOT, FakeWorld
 
 HELM = str(helm.HELM)
+TESTS = frozenset({"regression", "performance", "security"})
 
 
 class Company(Bank):
-    """A company that has applied its new process."""
+    """A company that has applied its new process. Its CI reports every test as passed, except the ``unreported``."""
 
     def __init__(self, folder: Path, now: str, *options: str) -> None:
         FakeWorld.__init__(self)
         self.folder = folder
+        self.unreported: set[str] = set()
         self.clock.move_to(datetime.fromisoformat(now).replace(tzinfo=UTC))
         place = ("--time-zone", "Europe/Berlin", "--country", "DE")
         self.process_command("init", "--team", "payments", *place, *options, "--offline", "--helm", HELM)
         self.apply_text((folder / "rules.yaml").read_text())
         self.apply_text(render_stack(HELM, ROOT, parsed((folder / "teams/payments.yaml").read_text())[0]))
+
+    async def settle(self) -> None:
+        await super().settle()
+        while self._report_tests():
+            await super().settle()
+
+    def _report_tests(self) -> bool:
+        """Report, in all stacks, the tests of what was just deployed. Returns whether there were any."""
+        reported = []
+        for each in self.cluster.everything():
+            if not isinstance(each, Promotion) or each.status.phase is not Phase.AWAITING_VERIFICATION:
+                continue
+            status, stack = each.status, each.metadata.namespace
+            assert status.plan is not None
+            for row in running_verifications(status.verification):
+                entry = {"verification": row.name, "role": row.role, "planDigest": status.plan.digest}
+                reported.append(self._report(("Promotion", stack, each.metadata.name), "attestations", "role", entry))
+            if each.spec.environment_ref.name == "system-test":
+                entry = {"type": "performance", "releaseDigest": status.release_digest}
+                reported.append(self._report(("Release", stack, each.spec.release_ref.name), "evidence", "type", entry))
+        return any(reported)
+
+    def _report(self, key: tuple[str, str, str], field: str, named_by: str, entry: Mapping[str, Any]) -> bool:
+        """Append a pass, unless that test has a result."""
+        raw, test = self.cluster.raw(*key), entry[named_by]
+        entries = raw["status"].get(field, ())
+        if test not in TESTS - self.unreported or any(each[named_by] == test for each in entries):
+            return False
+        stamped = {**entry, "result": "Passed", "by": "ci", "generation": raw["metadata"]["generation"]}
+        self.cluster.put({**raw, "status": {**raw["status"], field: [*entries, stamped]}})
+        return True
 
     def process_command(self, command: str, *options: str) -> str:
         clock = Clock()

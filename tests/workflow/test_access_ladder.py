@@ -135,3 +135,17 @@ async def test_only_an_allowed_wildcard_of_an_add_on_does_not_count_as_a_right_t
     if by_wildcard:
         fake.cluster.wildcards.add(user)
     assert await fake.gate(await waiting(fake), "AccessLadder") == reason
+
+
+@pytest.mark.parametrize(("by_wildcard", "reason"), [(True, "Passed"), (False, "OperationsMayRelease")])
+async def test_administrators_may_create_releases_only_by_a_wildcard(
+    fake: FakeWorld, *, by_wildcard: bool, reason: str
+) -> None:
+    account = {"kind": "ServiceAccount", "name": "admin", "namespace": "tools"}
+    access = [{"level": "View", "purpose": "Administration", "subjects": [account]}]
+    await fake.edit("Environment", "production", access=access)
+    user = "system:serviceaccount:tools:admin"
+    fake.cluster.releasers.add(user)
+    if by_wildcard:
+        fake.cluster.wildcards.add(user)
+    assert await fake.gate(await waiting(fake), "AccessLadder") == reason

@@ -81,3 +81,19 @@ def test_the_example_of_a_bank_has_no_conflict() -> None:
     folder = str(REPOSITORY / "manifests/examples/regulated-bank")
     result = run(FakeApi(), "process", "check", folder, "--offline", "--helm", HELM)
     assert result.exit_code == 0, result.output
+
+
+async def test_each_further_rehearsal_lets_the_releases_since_the_last_one_through(tmp_path: Path) -> None:
+    company = Company(tmp_path, "2026-12-28T09:00")
+    await company.settle()
+    await company.approve_rules()
+    for version, strategy in (("1.0.0", "Uninstall"), ("1.1.0", "HelmRollback"), ("1.2.0", "HelmRollback")):
+        release = await company.tested(version)
+        await company.advance(minutes=2)
+        company.apply_text(company.read("process", "rehearse", str(tmp_path)).stdout)
+        await company.settle()
+        await company.approve_rules()
+        await company.accept(release, "business")
+        await company.approved(f"chg-{version}", release, strategy)
+        assert await company.running("production") == {"app": version}
+        await company.advance(minutes=2)

@@ -87,7 +87,7 @@ class Access(Schema):
     model_config = rules(
         Cel(
             "!has(self.purpose) || self.subjects.all(s, s.kind != 'User')",
-            "purpose Operations is only for groups and service accounts: remove subjects of kind User",
+            "a purpose is only for groups and service accounts: remove subjects of kind User",
             "subjects",
         )
     )
@@ -96,10 +96,11 @@ class Access(Schema):
     subjects: Annotated[tuple[AccessSubject, ...], Field(min_length=1, max_length=32)] = Field(
         description="Subjects with this level."
     )
-    purpose: Literal["Operations"] | None = Field(
+    purpose: Literal["Operations", "Administration"] | None = Field(
         None,
         description="Operations: staff who operate the environment. They may have more access than the tier allows, "
-        "but cannot create Releases.",
+        "but cannot create Releases. Administration: the same for administrators of the cluster, whose wildcards do "
+        "not count as a right to create Releases.",
     )
 
 

@@ -3,6 +3,8 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
+from functools import cache
+from itertools import product
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -12,13 +14,15 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Bypass, Incident, IncidentSeverity, ReviewOutcome
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import Condition, find
+from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import CliError, Command
+from lockflight.cli.commands import CliError, Command, NotFoundError
 from lockflight.cli.decide import own_role_option
-from lockflight.cli.objects import edit, first_problem, get, wait_for
+from lockflight.cli.objects import edit, first_problem, get, list_all, wait_for
 from lockflight.cli.options import (
     RoleType,
     change_argument,
@@ -33,6 +37,7 @@ from lockflight.operations import changes
 from lockflight.operations.decisions import Assessment, Decider, change_of
 from lockflight.operations.matters import REVIEW
 from lockflight.operations.reading import zone_of_stack
+from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.story import story_of
 
 
@@ -262,8 +267,8 @@ _FINAL_PHASES = (ChangePhase.REJECTED, ChangePhase.EXPIRED, ChangePhase.CANCELED
 def wait(app: App, *, change: str, step: str | None, condition_type: str, timeout: timedelta) -> None:
     """Wait until a change may be carried out. Meant for pipelines.
 
-    Use it in a pipeline before a deployment with Argo CD, for example. With --step, waits until a promotion has
-    reached an external step or verification. Report its result with lockflight attest.
+    Use it in a pipeline before a deployment with Argo CD, for example. With --step, waits until a promotion
+    exists and has reached an external step or verification. Report its result with lockflight attest.
 
     Fails as soon as the change can no longer get there.
     """
@@ -302,8 +307,20 @@ def wait(app: App, *, change: str, step: str | None, condition_type: str, timeou
 def _for_step(app: App, promotion: str, step: str, timeout: timedelta) -> None:
     last_message: list[str] = ["it has not been evaluated yet"]
 
+    @cache
+    def may_be_created() -> bool:
+        """A pipeline can be faster than the automatic promotion, but should not wait for a typo."""
+        pairs = product(list_all(app, Release, app.namespace), list_all(app, Environment, app.namespace))
+        return any(promotion_name(release.metadata.name, to.metadata.name) == promotion for release, to in pairs)
+
     def look() -> Promotion | None:
-        current = get(app, Promotion, promotion)
+        try:
+            current = get(app, Promotion, promotion)
+        except NotFoundError:
+            if not may_be_created():
+                raise
+            last_message[0] = f"the promotion does not exist yet: see {app.command('board')}"
+            return None
         row = next((row for row in current.status.steps if row.name == step), None)
         external = next((row for row in current.status.verification if row.name == step and row.role), None)
         if (row is not None and row.state == "Authorized") or (external is not None and external.state == "Running"):

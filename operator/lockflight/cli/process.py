@@ -12,11 +12,12 @@ from typing import Any
 import click
 
 from lockflight.api.kinds import BY_NAME
+from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, ForbiddenError, Group, NotFoundError, UnreachableError
 from lockflight.cli.decide import rule as rule_commands
-from lockflight.cli.objects import wait_for
+from lockflight.cli.objects import list_all, wait_for
 from lockflight.cli.options import DURATION, ROOT, RoleType, comment_option, unresolved_root_option, yes_option
 from lockflight.cli.process_options import ROLES, company_from
 from lockflight.cli.process_sources import (
@@ -104,7 +105,8 @@ class _Report:
     multiple=True,
     metavar="ROLE=GROUP",
     help=f"The group that has a role: {', '.join(ROLES)}; repeat. For the last three, {{team}} stands for the team's "
-    "name. [default: the role's name, with --group-prefix for the last three]",
+    "name. admins are those who already have cluster-admin. [default: the role's name, with --group-prefix for the "
+    "last three; for admins, the platform team]",
 )
 @click.option("--user", "users", multiple=True, metavar="ROLE=USER", help="The same for a single person; repeat.")
 @click.option(
@@ -121,9 +123,10 @@ class _Report:
 def init(app: App, /, *, folder: Path, force: bool, offline: bool, helm: str, **given: Any) -> None:
     """Write a release process into FOLDER, as commented files to keep in Git.
 
-    Five environments for each team, two-week sprints with a release train every four weeks, a year-end freeze, rules
-    for hotfixes, and normal, standard, and emergency changes. Nothing is applied. The command warns of conflicts, also
-    with the stacks in your cluster, and prints the next commands.
+    Five environments for each team with their branches, tests, access, and data classes, two-week sprints with a
+    release train every four weeks, a year-end freeze, rules for hotfixes, and normal, standard, and emergency changes.
+    Nothing is applied. The command warns of conflicts, also with the stacks in your cluster, and prints the next
+    commands.
     """
     cluster = None
     try:
@@ -147,6 +150,8 @@ def init(app: App, /, *, folder: Path, force: bool, offline: bool, helm: str, **
     for warning in setup.warnings:
         output.line(f"warning: {warning}")
     _show(app, report)
+    output.line("CI has to report regression, performance, and security tests: rules.yaml has the commands.")
+    output.line(f"Once it is applied, see whose rights would stop releases: {app.command_in(None, 'doctor')}")
     output.line(f"After each edit, and in CI: {_command(app, f'process check {shlex.quote(str(folder))}')}")
 
 
@@ -367,20 +372,25 @@ def _has_approved(rule: Rule, user: str, role: str) -> bool:
 @process.command()
 @click.argument("paths", nargs=-1, required=True, metavar="PATH...")
 @click.option("--train", metavar="NAME", help="The train to move. [default: the one that takes new releases]")
+@_offline_option
 @unresolved_root_option
 @command_options
 @pass_app
-def rehearse(app: App, *, paths: Sequence[str], train: str | None) -> None:
+def rehearse(app: App, *, paths: Sequence[str], train: str | None, offline: bool = False) -> None:
     """Print the rules in PATH with their dates laid around now, for kubectl apply on a cluster for trying things.
 
     The next train leaves now, with the releases that are on it. Lead times, soak times, change windows, and a yearly
     freeze that would cover the rehearsal are left out. Everything else stays, so the CAB has to approve this edit
     like any other. The files are not changed: apply them to end the rehearsal.
+
+    Releases that are created afterward take the following train. Run the command again to let that one leave, too: it
+    reads the calendar in the cluster to see which trains have left.
     """
     documents = []
     for rule in (rule for source in _read_files(paths, _root(app, None), None) for rule in source.rules.values()):
+        applied = None if offline or train else _applied_calendar(app, rule)
         try:
-            rehearsal = rehearsed(rule, app.now(), train)
+            rehearsal = rehearsed(rule, app.now(), train, applied)
         except InvalidTime as error:
             msg = f"{name_of(rule)}: {error}"
             raise CliError(msg) from error
@@ -391,6 +401,18 @@ def rehearse(app: App, *, paths: Sequence[str], train: str | None) -> None:
         msg = f"no rule in {', '.join(paths)} makes a release wait for a date: name the file with the ReleaseCalendar"
         raise CliError(msg)
     output.show_documents(documents)
+
+
+def _applied_calendar(app: App, rule: Rule) -> ReleaseCalendar | None:
+    """The cluster's version of a calendar; None for another rule, and if it has none or cannot be asked."""
+    if not isinstance(rule, ReleaseCalendar):
+        return None
+    try:
+        calendars = list_all(app, ReleaseCalendar, rule.metadata.namespace)
+    except CliError as error:
+        output.note(f"the cluster was not read ({error.message}): after an earlier rehearsal, add --train NAME")
+        return None
+    return next((each for each in calendars if each.metadata.name == rule.metadata.name), None)
 
 
 def manifest_of(rule: Rule) -> dict[str, Any]:

@@ -9,18 +9,20 @@ import click
 
 from lockflight.cli.app import local_zone_name
 from lockflight.cli.process_template import (
+    ADMINISTRATORS,
     COMPANY_ROLES,
     TEAM_PLACEHOLDER,
     TEAM_ROLES,
     Company,
     Freeze,
     default_first_release,
+    team_subjects,
 )
 from lockflight.cli.stack_values import LabelType
 from lockflight.policy.calendar.times import InvalidTime, holidays, load_time_zone, read_day
 from lockflight.policy.plans.yaml import is_text_without_quotes
 
-ROLES: Final = (*COMPANY_ROLES, *TEAM_ROLES)
+ROLES: Final = (*COMPANY_ROLES, ADMINISTRATORS, *TEAM_ROLES)
 _MAX_FREEZE_DAYS: Final = 90
 _MAX_DISTANCE: Final = timedelta(days=366)
 _ORDINARY_YEAR: Final = 2025
@@ -44,7 +46,7 @@ def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
         raise click.UsageError(msg)
     if given["group_prefix"]:
         _check_name("--group-prefix", given["group_prefix"])
-    return Company(
+    company = Company(
         teams=_teams(given["teams"], root),
         time_zone=time_zone,
         first_release=first_release,
@@ -56,6 +58,19 @@ def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
         group_prefix=given["group_prefix"],
         root=root,
     )
+    _check_administrators(company)
+    return company
+
+
+def _check_administrators(company: Company) -> None:
+    for subject in company.people.get(ADMINISTRATORS, ()):
+        given = f"{ADMINISTRATORS}={subject['name']}"
+        if subject["kind"] != "Group":
+            msg = f"--user {given}: only groups can have this role: use --group {ADMINISTRATORS}=GROUP"
+            raise click.UsageError(msg)
+        if any(subject in team_subjects(company, team, "developers") for team in company.teams):
+            msg = f"--group {given}: developers must not administer the cluster: name another group"
+            raise click.UsageError(msg)
 
 
 def _teams(texts: Sequence[str], root: str) -> dict[str, list[str]]:

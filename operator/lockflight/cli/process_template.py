@@ -25,6 +25,8 @@ COMPANY_ROLES: Final = {
 }
 """The people of all teams: their ClusterRole from the chart lockflight, and what they do."""
 TEAM_ROLES: Final = ("developers", "qa", "business")
+ADMINISTRATORS: Final = "admins"
+"""The groups that already have rights in the whole cluster. By default, those of the platform team."""
 TEAM_PLACEHOLDER: Final = "{team}"
 
 _TRAIN_LENGTH: Final = timedelta(weeks=4)
@@ -33,6 +35,16 @@ _MIN_NOTICE: Final = timedelta(weeks=2)
 _TUESDAY: Final = 1
 _MAX_APPLICATIONS: Final = 32
 """How many applications one StandardChange can name."""
+_MAX_SUBJECTS: Final = 32
+"""How many subjects one entry of ``access`` can name."""
+_ACCESS: Final = {
+    Tier.LOCAL: "Edit",
+    Tier.INTEGRATION: "Edit",
+    Tier.SYSTEM_TEST: "Operate",
+    Tier.UAT: "View",
+    Tier.PRODUCTION: "View",
+}
+"""What developers may do. Testers may do the same in the three test environments, and nothing elsewhere."""
 _PLAIN: Final = re.compile(r"\w[-\w./]*", re.ASCII)
 
 
@@ -172,6 +184,43 @@ def _baselines(company: Company) -> list[str]:
         return f"apiVersion: lockflight.dev/v1alpha1\nkind: Environment\nmetadata: {metadata}"
 
     board = f"[{{role: cab, count: {company.approvals}}}]"
+    test_data = "data: {allowed: [Synthetic, Anonymized]}"
+    access = _access_of_administrators(company)
+    integration = f"""\
+# Baselines: each team's environment of that tier inherits these rules, and can only be stricter.
+{head("integration")}
+spec:
+  tier: Integration
+  {test_data} ## never data from production
+  exit:
+    # After the deployment, CI runs: lockflight attest PROMOTION --step regression --role regression --result Passed
+    verification: [{{name: regression, external: {{role: regression}}}}]
+"""
+    system_test = f"""\
+{head("system-test")}
+spec:
+  tier: SystemTest
+  calendarRef: {{name: releases}}
+  {test_data}
+  # Anybody else who may change the whole cluster stops all releases. lockflight doctor names them.
+  {access}
+  exit:
+    verification: ## reported as above, even in an emergency; for performance, see uat
+    - {{name: regression, external: {{role: regression}}}}
+    - {{name: security, external: {{role: security}}}}
+"""
+    uat = f"""\
+{head("uat")}
+spec:
+  tier: UAT
+  calendarRef: {{name: releases}}
+  governance: {{approvals: {board}}}
+  {test_data}
+  {access}
+  entry:
+    # After the load test in system-test, CI runs: lockflight attest RELEASE --type performance --junit REPORT
+    evidence: [performance]
+"""
     production = f"""\
 {head("production")}
 spec:
@@ -179,7 +228,12 @@ spec:
   calendarRef: {{name: releases}}
   governance: {{approvals: {board}}} ## who approves these rules
   soak: 24h ## how long a release must have run in UAT
-  entry: {{branches: [main], taggedOnly: true}}
+  data: {{allowed: [Synthetic, Anonymized, Production]}}
+  {access}
+  entry:
+    branches: [main]
+    taggedOnly: true
+    evidence: [performance] ## an emergency may owe it, but not fail it
   changeControl: ## nothing enters without a change of one of three types
     normal: ## the CAB approves each one
       approvals: {board}
@@ -187,17 +241,32 @@ spec:
     standard: {{catalog: {board}}} ## the CAB approves a pattern once, see below
     emergency: ## only for an incident of severity 1
       approvals: [{{role: ecab, count: 1}}]
-      bypass: [Cadence, ChangeWindow, Soak, SignOffs, Order]
+      bypass: [Cadence, ChangeWindow, Soak, SignOffs, Order, Evidence]
       orderDownTo: SystemTest ## it may skip UAT, but no more
       ratify: {{approvals: {board}, within: 192h}} ## afterwards, at the next meeting
       reviewWithin: 192h
 """
-    return [
-        "# Baselines: each team's environment of that tier inherits these rules, and can only be stricter.\n"
-        f"{head('system-test')}\nspec: {{tier: SystemTest, calendarRef: {{name: releases}}}}\n",
-        f"{head('uat')}\nspec: {{tier: UAT, calendarRef: {{name: releases}}, governance: {{approvals: {board}}}}}\n",
-        _commented(production),
-    ]
+    return [_commented(each) for each in (integration, system_test, uat, production)]
+
+
+def _access_of_administrators(company: Company) -> str:
+    """The field that keeps their rights from closing gate AccessLadder. Only groups that do not release can have it."""
+    named = company.people.get(ADMINISTRATORS) or _subjects(company, "platform")
+    releasers = [subject for team in company.teams for subject in team_subjects(company, team, "developers")]
+    groups = [subject for subject in named if subject["kind"] == "Group" and subject not in releasers]
+    entries = [{"level": "View", "purpose": "Administration", "subjects": groups}] if groups else []
+    return f"access: {_flow(entries)}"
+
+
+def _subjects(company: Company, role: str) -> Sequence[Mapping[str, str]]:
+    return company.people.get(role) or [{"kind": "Group", "name": role}]
+
+
+def team_subjects(company: Company, team: str, role: str) -> list[dict[str, str]]:
+    """Who has one of the ``TEAM_ROLES`` in a team."""
+    people = starter(team, (), list(Tier), group_prefix=company.group_prefix)["people"]
+    defaults = {"developers": people["releasers"], **people["signers"]}
+    return [_in_team(subject, team) for subject in company.people.get(role) or defaults[role]]
 
 
 def _standard_changes(company: Company, now: datetime) -> list[str]:
@@ -226,9 +295,8 @@ spec:
 
 def _binding(company: Company, role: str) -> str:
     cluster_role, job = COMPANY_ROLES[role]
-    named = company.people.get(role) or [{"kind": "Group", "name": role}]
     # With the API server's default left out, kubectl and GitOps tools would report a difference every time.
-    subjects = [{"apiGroup": "rbac.authorization.k8s.io", **subject} for subject in named]
+    subjects = [{"apiGroup": "rbac.authorization.k8s.io", **subject} for subject in _subjects(company, role)]
     return f"""\
 # {job}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -243,18 +311,15 @@ def _team(company: Company, team: str) -> str:
     applications = company.teams[team]
     values = starter(team, applications, list(Tier), group_prefix=company.group_prefix)
     is_shared = any(set(applications) & set(names) for other, names in company.teams.items() if other != team)
+    people = {role: team_subjects(company, team, role) for role in TEAM_ROLES}
     lines = []
     for environment in values["environments"]:
         # The baseline says who approves.
         environment["spec"].pop("changeControl", None)
         if is_shared:
             environment["spec"]["target"] = {"namespace": f"{team}-{{application}}-{environment['name']}"}
+        environment["spec"]["access"] = _access_of_team(environment["tier"], people)
         lines.append(_environment(environment))
-    defaults = {"developers": values["people"]["releasers"], **values["people"]["signers"]}
-    people = {
-        role: _flow([_in_team(subject, team) for subject in company.people.get(role) or defaults[role]])
-        for role in TEAM_ROLES
-    }
     operator = "" if company.root == ROOT else f"operator: {{namespace: {_flow(company.root)}}}\n"
     return _commented(f"""\
 # One team: values for the chart lockflight-stack. For another team, copy this file and replace the names.
@@ -263,11 +328,22 @@ stack: {_flow(team)}
 environments: ## what they leave out comes from rules.yaml
 {"".join(lines)}people:
   # They create releases and changes. Add your CI: {{kind: ServiceAccount, name: ci, namespace: {team}}}
-  releasers: {people["developers"]}
+  releasers: &releasers {_flow(people["developers"])}
+  # Who reports the tests that rules.yaml requires. To believe only CI, name it here.
+  attesters: {{regression: *releasers, performance: *releasers, security: *releasers}}
   signers:
-    qa: {people["qa"]}
-    business: {people["business"]}
+    qa: {_flow(people["qa"])}
+    business: {_flow(people["business"])}
 """)
+
+
+def _access_of_team(tier: Tier, people: Mapping[str, Sequence[Mapping[str, str]]]) -> list[dict[str, Any]]:
+    testers = () if tier in (Tier.LOCAL, Tier.PRODUCTION) else people["qa"]
+    subjects = [*people["developers"], *(each for each in testers if each not in people["developers"])]
+    return [
+        {"level": _ACCESS[tier], "subjects": subjects[start : start + _MAX_SUBJECTS]}
+        for start in range(0, len(subjects), _MAX_SUBJECTS)
+    ]
 
 
 _PURPOSES: Final = {
@@ -281,8 +357,6 @@ _PURPOSES: Final = {
 
 def _environment(environment: Mapping[str, Any]) -> str:
     name, tier, spec = environment["name"], environment["tier"], environment["spec"]
-    if len(spec) == 1:
-        return f"- {_flow(environment)} ## {_PURPOSES[tier]}\n"
     fields = "".join(f"    {field}: {_flow(value)}\n" for field, value in spec.items())
     return f"- name: {name} ## {_PURPOSES[tier]}\n  tier: {tier}\n  spec:\n{fields}"
 

@@ -298,7 +298,7 @@ CASES = [
     Case(
         "Environment",
         "spec.access[]",
-        "purpose Operations is only for groups and service accounts: remove subjects of kind User",
+        "a purpose is only for groups and service accounts: remove subjects of kind User",
         {"spec.access.1.subjects.0": {"kind": "Group", "name": "jo"}},
         {"spec.access.1.subjects.0": {"kind": "User", "name": "jo"}},
     ),

@@ -11,11 +11,21 @@ from tests.newcomer import Newcomer, commands_of
 
 pytestmark = pytest.mark.cluster(own=True)
 
+AS_ON_MOST_CLUSTERS = (
+    "lockflight dev as admin kubectl create clusterrolebinding admins --clusterrole=cluster-admin --group=platform"
+)
+MAY_DELETE_PODS = """for name in integration system-test uat production; do
+  lockflight dev as jo kubectl -n "payments-$name" auth can-i delete pods || true
+done
+"""
+
 
 def test_a_newcomer_sets_up_and_rehearses_the_whole_process(tmp_path: Path) -> None:
     newcomer, in_folder = Newcomer(f"process-{os.getpid()}"), f"cd {shlex.quote(str(tmp_path))}\n"
     try:
-        seen = newcomer.run_script(in_folder + commands_of("docs/process.md"))
+        start, _, rest = commands_of("docs/process.md").partition("\n")
+        seen = newcomer.run_script(f"{in_folder}{start}\n{AS_ON_MOST_CLUSTERS}\n{rest}")
+        rights = newcomer.run_script(MAY_DELETE_PODS)
         after = newcomer.run_script(in_folder + "lockflight dev as admin lockflight process check process\n")
     finally:
         newcomer.dev("down", "--purge")
@@ -24,6 +34,7 @@ def test_a_newcomer_sets_up_and_rehearses_the_whole_process(tmp_path: Path) -> N
     assert re.search(r"^payments( +1\.0\.0){5}$", seen, re.MULTILINE)
     assert "promotion payments-1.0.1-production succeeded" in seen
     assert "inc-1" in seen.rpartition(" succeeded")[2]
+    assert re.findall(r"^(yes|no)\b", rights, re.MULTILINE) == ["yes", "yes", "no", "no"]
     # The files are still the real process, which the rehearsal has replaced in the cluster.
     assert "kubectl apply -f process/rules.yaml" in after
     assert "people.yaml" not in after

@@ -38,8 +38,8 @@ def stack_manifests(_helm: str, _root: str, values: dict[str, Any]) -> str:
         for each in values["environments"]
     ]
     manifests.append(binding("lockflight-release-manager", values["people"]["releasers"], stack))
-    for role, subjects in values["people"]["signers"].items():
-        rule = {"resources": ["approvalroles"], "resourceNames": [role], "verbs": ["sign-off"]}
+    for role, subjects in (values["people"]["signers"] | values["people"]["attesters"]).items():
+        rule = {"resources": ["approvalroles"], "resourceNames": [role], "verbs": ["sign-off", "attest"]}
         manifests.append({"kind": "Role", "metadata": {"name": role, "namespace": stack}, "rules": [rule]})
         manifests.append(binding(role, subjects, stack, "Role"))
     return "\n---\n".join(map(json.dumps, manifests))
@@ -90,7 +90,7 @@ def test_it_writes_three_short_files_and_says_what_remains(folder: Path) -> None
     files = sorted(folder.rglob("*.yaml"))
     assert [str(file.relative_to(folder)) for file in files] == ["people.yaml", "rules.yaml", "teams/payments.yaml"]
     lines = [line for file in files for line in file.read_text().splitlines()]
-    assert len([line for line in lines if not line.lstrip().startswith(("#", "---"))]) <= 115
+    assert len([line for line in lines if not line.lstrip().startswith(("#", "---"))]) <= 175
     assert max(map(len, lines)) <= 120
     assert conflicts(result) == []
     for expected in (
@@ -157,6 +157,8 @@ def test_many_applications_share_several_standard_changes(folder: Path) -> None:
         (("--team", "cards,loans"), "repeat --team"),
         (("--team", "cards=api,loans=web"), "repeat --team"),
         (("--group", "board=x"), "one of the roles cab,"),
+        (("--user", "admins=petra"), "only groups"),
+        (("--group", "admins=payments-developers"), "must not administer"),
         (("--group", "cab="), "write ROLE=NAME"),
         (("--group", "cab=a\nb"), "invisible"),
         (("--group", "cab={team}-cab"), "same for all teams"),
@@ -226,7 +228,7 @@ def test_a_train_that_begins_on_the_last_day_of_the_freeze_is_a_note() -> None:
         ("rules.yaml", "name: releases", "name: trains", "names releases, which does not exist"),
         ("rules.yaml", "Normal: 3bd", "Normal: 7bd", None),
         ("rules.yaml", 'validUntil: "2027', 'validUntil: "2025', "it expired"),
-        ("rules.yaml", "{tier: SystemTest,", "{tier: UAT,", "uat: it has no effect"),
+        ("rules.yaml", "tier: SystemTest", "tier: UAT", "uat: it has no effect"),
         (
             "rules.yaml",
             "movedTrains: []",
@@ -248,8 +250,10 @@ def test_a_train_that_begins_on_the_last_day_of_the_freeze_is_a_note() -> None:
             "User, name: alice}, {kind: User, name: bob}",
             "a change of high risk needs 3 cab, but only 2 different people",
         ),
+        ("teams/payments.yaml", "security: *releasers", "security: []", "system-test: nobody may report security"),
+        ("teams/payments.yaml", "performance: *releasers, ", "", "uat: nobody may report performance"),
         ("teams/payments.yaml", "[{kind: Group, name: payments-qa}]", "[]", "the sign-off needs 1 qa, but nobody"),
-        ("teams/payments.yaml", "[uat]", "[uat], soak: 1h", "not ready, so no release can enter: spec.soak is 1h"),
+        ("teams/payments.yaml", "[uat]", "[uat]\n    soak: 1h", "not ready, so no release can enter: spec.soak is 1h"),
     ],
 )
 def test_conflicts_in_edited_files(written: Path, file: str, old: str, new: str, expected: str | None) -> None:
@@ -346,7 +350,8 @@ def test_a_baseline_that_closes_an_existing_stack_is_reported_before_it_is_appli
     written, checked = init(*BASICS, api=api), run(api, "process", "check", "process")
     assert (written.exit_code, checked.exit_code) == (0, 1)
     assert conflicts(written) == conflicts(checked)
-    (conflict,) = conflicts(checked)
+    conflict, unreported = conflicts(checked)
+    assert "shop/production: nobody may report performance" in unreported
     assert conflict.startswith("Environment shop/production: it is not ready")
     assert "count is 1: must be at least 2" in conflict
     assert "Environment shop/production needs 2 cab" in checked.stdout
@@ -427,7 +432,7 @@ def test_a_rehearsal_changes_only_dates_and_lists_each_difference(written: Path)
     clock.time = clock.time.replace(month=12, day=27)
     result = run(NoCluster(), "process", "rehearse", "process", clock=clock)
     assert (written / "rules.yaml").read_text() == before
-    (calendar, production), (real_calendar, _, _, real_production, _) = parsed(result.stdout), rules_of(written)
+    (calendar, production), (real_calendar, *_, real_production, _) = parsed(result.stdout), rules_of(written)
     assert production["spec"] | {"soak": "24h"} == real_production["spec"]
     different = {field for field, value in calendar["spec"].items() if value != real_calendar["spec"][field]}
     assert different == {"movedTrains", "cab", "changeWindows", "criticalDates"}
@@ -455,4 +460,4 @@ def test_the_operator_has_no_setting_for_its_clock() -> None:
 
 
 def test_the_page_is_short() -> None:
-    assert len((REPOSITORY / "docs/process.md").read_text().split()) <= 1400
+    assert len((REPOSITORY / "docs/process.md").read_text().split()) <= 2000

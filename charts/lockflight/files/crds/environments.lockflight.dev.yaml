@@ -107,9 +107,12 @@ spec:
                     purpose:
                       description: 'Operations: staff who operate the environment.
                         They may have more access than the tier allows, but cannot
+                        create Releases. Administration: the same for administrators
+                        of the cluster, whose wildcards do not count as a right to
                         create Releases.'
                       enum:
                       - Operations
+                      - Administration
                       type: string
                     subjects:
                       description: Subjects with this level.
@@ -156,8 +159,8 @@ spec:
                   type: object
                   x-kubernetes-validations:
                   - fieldPath: .subjects
-                    message: 'purpose Operations is only for groups and service accounts:
-                      remove subjects of kind User'
+                    message: 'a purpose is only for groups and service accounts: remove
+                      subjects of kind User'
                     rule: '!has(self.purpose) || self.subjects.all(s, s.kind != ''User'')'
                 maxItems: 16
                 type: array

@@ -129,5 +129,5 @@ def rights(survey: Survey) -> Iterator[Finding]:
             Level.WARNING,
             f"{first_few(people)} can change every namespace, so the gate AccessLadder will keep production closed",
             "remove the bindings, or list those who operate production in spec.access of its Environment or baseline, "
-            "with purpose Operations",
+            "with purpose Operations, or Administration if they have cluster-admin",
         )

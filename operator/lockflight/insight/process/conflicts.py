@@ -13,6 +13,7 @@ from lockflight.api.releasecalendar import ChangeWindow, ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.process.rules import Process, Rule, Stage, is_rejected, key_of, name_of
 from lockflight.policy.approvals.decisions import separates_functions
+from lockflight.policy.approvals.evidence import comes_from_git_server
 from lockflight.policy.approvals.required import assign_roles, baseline_for_tier
 from lockflight.policy.calendar.freezes import (
     LOOK_AHEAD,
@@ -73,6 +74,7 @@ def find_conflicts(process: Process, holders: Holders | None) -> list[Finding]:
     findings += _of_calendars(process)
     if holders is not None:
         findings += _of_quorums(process, holders)
+        findings += [finding for stage in process.stages for finding in _of_reporters(stage, holders)]
     return list(dict.fromkeys(findings))
 
 
@@ -243,6 +245,22 @@ def _of_window(
 
 def _exempts_all(freeze: FreezeWindow, types: Sequence[ChangeType]) -> bool:
     return freeze.spec.exempt is not None and set(types) <= set(freeze.spec.exempt.change_types)
+
+
+def _of_reporters(stage: Stage, holders: Holders) -> Iterator[Finding]:
+    """Results that nobody may report. The chart of a stack does not know what its baselines require."""
+    baseline, spec = stage.effective.baseline, stage.effective.spec
+    if spec.retired:
+        return
+    checks = spec.exit.verification if spec.exit else ()
+    evidence = (baseline.spec.entry.evidence if baseline and baseline.spec.entry else None) or ()
+    roles = (
+        *(check.external.role for check in checks if check.external),
+        *(kind for kind in evidence if not comes_from_git_server(spec, kind)),
+    )
+    if missing := [role for role in dict.fromkeys(roles) if not holders(stage.stack, "attest", role)]:
+        message = f"nobody may report {listed(missing)}: name somebody in people.attesters of the stack's values"
+        yield Finding(name_of(stage.environment), message)
 
 
 # Quorums

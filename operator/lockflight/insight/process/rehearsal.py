@@ -33,18 +33,26 @@ class Rehearsal:
     differences: Sequence[str]
 
 
-def rehearse(rule: Rule, now: datetime, train_name: str | None = None) -> Rehearsal | None:
+def rehearse(
+    rule: Rule, now: datetime, train_name: str | None = None, applied: ReleaseCalendar | None = None
+) -> Rehearsal | None:
     """The rule without anything to wait for; None if it stays as it is. Raises InvalidTime.
 
     Approvals, sign-offs, and evidence are never changed. Without ``train_name``, the train that takes new releases
-    leaves now.
+    leaves now. After an earlier rehearsal, only ``applied``, the calendar in the cluster, tells which one that is.
     """
     rehearsal = None
     if isinstance(rule, ReleaseCalendar):
-        rehearsal = _calendar(rule, now, train_name)
+        rehearsal = _calendar(rule, now, train_name or _next_after_rehearsal(applied, now))
     elif isinstance(rule, Environment):
         rehearsal = _environment(rule)
     return rehearsal if rehearsal is not None and rehearsal.differences else None
+
+
+def _next_after_rehearsal(applied: ReleaseCalendar | None, now: datetime) -> str | None:
+    if applied is None or not any(each.reason == _REASON for each in applied.spec.moved_trains):
+        return None
+    return calendar_state(trains(applied), now).boarding.name
 
 
 def _environment(environment: Environment) -> Rehearsal:
@@ -69,6 +77,7 @@ def _calendar(calendar: ReleaseCalendar, now: datetime, train_name: str | None) 
         period = Span(now, trains(calendar.with_fields(spec=spec)).train(train.index).until)
         until = period.end.astimezone(schedule.zone)
         differences.append(f"train {train.name} may enter UAT and production from now until {until:%Y-%m-%d %H:%M %Z}")
+        differences.append(f"later releases take train {schedule.train(train.index + 1).name}: rehearse again for them")
     in_the_way = {each.metadata.name for each in critical_freezes(calendar, now) if any(freeze_times(each, period))}
     if in_the_way:
         differences.append(f"no freeze {', '.join(sorted(in_the_way))}, which would cover the rehearsal")

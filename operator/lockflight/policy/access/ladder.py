@@ -87,10 +87,15 @@ def enforce_highest_level(access: Iterable[Access], tier: Tier, refuse: Refuse) 
 
 
 def operations_subjects(access: Iterable[Access]) -> tuple[RbacSubject, ...]:
-    """Subjects with purpose Operations, who are exempt from the access ladder."""
+    """Subjects with a purpose, who are exempt from the access ladder."""
     return tuple(
         RbacSubject(s.kind, s.name, s.namespace or "") for entry in access if entry.purpose for s in entry.subjects
     )
+
+
+def administrators(access: Iterable[Access]) -> tuple[RbacSubject, ...]:
+    """Subjects with purpose Administration, who may also have wildcards."""
+    return operations_subjects(entry for entry in access if entry.purpose == "Administration")
 
 
 def restricted_holdings(ladder: Ladder, namespace: str, exempt: Sequence[RbacSubject]) -> Iterator[Holding]:

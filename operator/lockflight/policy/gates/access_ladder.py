@@ -42,7 +42,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             reasons.OPERATIONS_MAY_RELEASE,
             f"{_first_few(releasing_operators)} with purpose Operations may also create Releases in "
             f"{inputs.snapshot.stack}, but those who operate an environment must not decide what runs there: remove "
-            "purpose Operations from spec.access, or the right to create Releases",
+            "purpose Operations from spec.access, or the right to create Releases; if that comes from cluster-admin, "
+            "use purpose Administration",
             recheck_at,
         )
     programs = [each for each in ladder.target if each.subject in ladder.programs and each.cluster_wide]
@@ -62,7 +63,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(
             reasons.ACCESS_ABOVE_CEILING,
             f"{_first_few(above_limit)} in {namespace}, but tier {tier} allows at most {HIGHEST_LEVEL[tier]}: remove "
-            "the binding, or list those who operate the environment in spec.access with purpose Operations",
+            "the binding, or list those who operate the environment in spec.access with purpose Operations, or "
+            "Administration if they have cluster-admin",
             recheck_at,
         )
     if above_upstream := list(_above_upstream(ladder, holdings)):

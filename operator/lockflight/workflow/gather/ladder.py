@@ -20,6 +20,7 @@ from lockflight.policy.access.ladder import (
     HIGHEST_LEVEL,
     Ladder,
     access_to_target,
+    administrators,
     can_use_service_accounts,
     cluster_wide_accounts,
     is_cluster_component,
@@ -260,7 +261,13 @@ async def _build_ladder(
     exempt = (*operations_subjects(effective.spec.access or ()), *break_glass)
     all_holdings = (*in_target, *(row for rows in holders.values() for row in rows))
     programs = await cluster_programs(deps, stack, all_holdings, exempt, fresh=fresh, cluster=cluster_of(target))
-    may_release = await asyncio.gather(*(_may_create_releases(deps, stack, subject, fresh=fresh) for subject in exempt))
+    declared = administrators(effective.spec.access or ())
+    may_release = await asyncio.gather(
+        *(
+            _may_create_releases(deps, stack, subject, is_administrator=subject in declared, fresh=fresh)
+            for subject in exempt
+        )
+    )
     return Ladder(
         target=in_target,
         programs=programs,
@@ -276,7 +283,9 @@ async def _build_ladder(
     )
 
 
-async def _may_create_releases(deps: Deps, stack: str, subject: RbacSubject, *, fresh: bool) -> bool:
+async def _may_create_releases(
+    deps: Deps, stack: str, subject: RbacSubject, *, is_administrator: bool, fresh: bool
+) -> bool:
     """Whether ``subject`` may create Releases in the stack."""
     user, groups = "", [subject.name, _ALL_AUTHENTICATED]
     if subject.kind == "ServiceAccount":
@@ -285,10 +294,9 @@ async def _may_create_releases(deps: Deps, stack: str, subject: RbacSubject, *, 
     may_create = partial(Question, stack, user, tuple(groups), "create")
     if not await review_access(deps, may_create("releases"), fresh=fresh):
         return False
-    # The platform team has allowed such an add-on everything, and wildcards also count for no other decision.
-    return not (
-        _runs_with_wildcard_role(deps, stack, subject) and await review_access(deps, may_create(CANARY), fresh=fresh)
-    )
+    # The platform team has allowed these everything, and wildcards also count for no other decision.
+    may_have_wildcards = is_administrator or _runs_with_wildcard_role(deps, stack, subject)
+    return not (may_have_wildcards and await review_access(deps, may_create(CANARY), fresh=fresh))
 
 
 def _runs_with_wildcard_role(deps: Deps, stack: str, subject: RbacSubject) -> bool:
