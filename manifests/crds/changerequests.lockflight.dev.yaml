@@ -466,6 +466,21 @@ spec:
                 x-kubernetes-list-map-keys:
                 - stack
                 x-kubernetes-list-type: map
+              replaces:
+                description: 'For type Normal: asks that the release take a candidate''s place after the cut-off.'
+                properties:
+                  release:
+                    description: The Release that is replaced.
+                    maxLength: 253
+                    type: string
+                  train:
+                    description: Name of its train.
+                    maxLength: 253
+                    type: string
+                required:
+                - release
+                - train
+                type: object
               requestedBy:
                 description: Person who requested the change, if not the creator. Not verified; the API server stamps
                   the authenticated creator.
@@ -674,6 +689,9 @@ spec:
             - fieldPath: .hotfix
               message: 'hotfix is only allowed in a Normal change with releaseRef: remove it'
               rule: '!has(self.hotfix) || (self.type == ''Normal'' && has(self.releaseRef))'
+            - fieldPath: .replaces
+              message: 'replaces is only allowed in a Normal change with releaseRef and without hotfix: remove it'
+              rule: '!has(self.replaces) || (self.type == ''Normal'' && has(self.releaseRef) && !has(self.hotfix))'
             - fieldPath: .releaseRef
               message: 'releaseRef cannot be changed: create another change for another release'
               rule: has(self.releaseRef) == has(oldSelf.releaseRef) && (!has(self.releaseRef) || self.releaseRef == oldSelf.releaseRef)

@@ -813,6 +813,9 @@ spec:
               backMerge:
                 description: 'For a Hotfix: set once it has been deployed to production.'
                 properties:
+                  backedOut:
+                    description: 'true: it was rolled back, so it need not be merged.'
+                    type: boolean
                   calendar:
                     description: The ReleaseCalendar, as namespace/name.
                     maxLength: 253
@@ -1079,6 +1082,10 @@ spec:
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
+                    displaced:
+                      description: The Release with a higher version that made way for it.
+                      maxLength: 253
+                      type: string
                     environmentUID:
                       description: UID of the Environment.
                       maxLength: 64
@@ -1129,6 +1136,13 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    warnings:
+                      description: Why this test says less about production than usual.
+                      items:
+                        maxLength: 1024
+                        type: string
+                      maxItems: 4
+                      type: array
                     withdrawn:
                       description: Who withdrew the sign-off. While this is set, the release has not passed the environment.
                       maxLength: 1024
@@ -1350,6 +1364,68 @@ spec:
                 description: Environments that the release has passed, as shown by kubectl get.
                 maxLength: 2048
                 type: string
+              route:
+                description: 'The route that a change asks for, or on which it reached production. Absent: the usual one.'
+                properties:
+                  change:
+                    description: The change that permits the route.
+                    maxLength: 253
+                    type: string
+                  displaces:
+                    description: 'In a promotion: the Release with a higher version that has to make way for it.'
+                    maxLength: 253
+                    type: string
+                  kind:
+                    description: A route to production. Values is that of new values for what production runs.
+                    enum:
+                    - Train
+                    - Standard
+                    - Hotfix
+                    - Emergency
+                    - Rollback
+                    - Values
+                    type: string
+                  message:
+                    description: The route and its authority, as a sentence.
+                    maxLength: 1024
+                    type: string
+                  replaces:
+                    description: The candidate whose place on a train a release takes.
+                    properties:
+                      release:
+                        description: The Release that is replaced.
+                        maxLength: 253
+                        type: string
+                      train:
+                        description: Name of its train.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - release
+                    - train
+                    type: object
+                  requested:
+                    description: A route that was asked for, but is not permitted yet.
+                    enum:
+                    - Train
+                    - Standard
+                    - Hotfix
+                    - Emergency
+                    - Rollback
+                    - Values
+                    type: string
+                  warnings:
+                    description: 'In a promotion: why a test in this environment says less about production than usual.'
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 4
+                    type: array
+                required:
+                - kind
+                - message
+                type: object
+                x-kubernetes-map-type: atomic
               scanReports:
                 description: lockflight attest --scan adds scans here, and the operator moves them to scans.
                 items:
@@ -1854,6 +1930,10 @@ spec:
                         train.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    replaces:
+                      description: The candidate whose place it took after the cut-off.
+                      maxLength: 253
                       type: string
                   required:
                   - calendar

@@ -59,6 +59,7 @@ from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.removals import Removals
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
+from lockflight.api.routes import Replacement
 from lockflight.api.scans import MAX_SUMMARIES, ScanSummary
 from lockflight.api.tickets import ChangeSystemUse, TicketKey, TicketNumber, TicketRecords
 
@@ -259,6 +260,11 @@ class ChangeRequestSpec(Schema):
             "hotfix is only allowed in a Normal change with releaseRef: remove it",
             "hotfix",
         ),
+        Cel(
+            "!has(self.replaces) || (self.type == 'Normal' && has(self.releaseRef) && !has(self.hotfix))",
+            "replaces is only allowed in a Normal change with releaseRef and without hotfix: remove it",
+            "replaces",
+        ),
         fixed("releaseRef", "releaseRef cannot be changed: create another change for another release"),
         Cel(
             "!has(self.releases) || self.type == 'Normal'",
@@ -350,6 +356,9 @@ class ChangeRequestSpec(Schema):
     hotfix: HotfixClaim | None = Field(
         None,
         description="For type Normal: declares the release a hotfix, subject to the hotfix approvals of the calendar.",
+    )
+    replaces: Replacement | None = Field(
+        None, description="For type Normal: asks that the release take a candidate's place after the cut-off."
     )
     incident: Incident | None = Field(None, description="For type Emergency: the incident that the change resolves.")
     unauthorized: Unauthorized | None = Field(

@@ -57,6 +57,7 @@ from lockflight.api.governance import Governance, RuleStatus
 from lockflight.api.identities import Identities
 from lockflight.api.restored import Restorable
 from lockflight.api.reviews import RepositoryUrl, Reviews
+from lockflight.api.routes import RouteRules
 from lockflight.api.running import RunningComponents
 from lockflight.api.scans import ScanRule
 
@@ -429,6 +430,11 @@ class EnvironmentSpec(Schema):
             "entry.images.require",
         ),
         Cel(
+            "!has(self.routes) || self.tier == 'Production'",
+            "routes is only allowed in tier Production, and holds in the environments before it: move it there",
+            "routes",
+        ),
+        Cel(
             "!has(self.governance) || self.tier in ['UAT', 'Production']",
             "governance is only allowed in tiers UAT and Production: remove it",
             "governance",
@@ -526,6 +532,7 @@ class EnvironmentSpec(Schema):
     deployer: Deployer | None = Field(
         None, description="Who applies releases: Helm, Argo CD, or Flux. A switch takes effect with the next promotion."
     )
+    routes: RouteRules | None = None
 
 
 class Item(Schema):

@@ -44,6 +44,7 @@ from lockflight.api.release import Neighbors
 from lockflight.api.removals import Removals
 from lockflight.api.replacing import MAX_REPLACED, KeptField, KindAndName
 from lockflight.api.restored import Restorable
+from lockflight.api.routes import RouteStatus
 from lockflight.api.running import RunningComponents
 
 
@@ -469,6 +470,7 @@ class PromotionStatus(Schema):
     left: RunningComponents | None = Field(
         None, description="After a failure or an abort that changed the target: what ran there when it ended."
     )
+    route: RouteStatus | None = None
     authorization: Authorization | None = None
     artifacts: Annotated[tuple[CheckedArtifact, ...], Field(max_length=MAX_ARTIFACTS)] | None = Field(
         None, description="With entry.artifacts: the charts and images that it has begun to deploy, in all clusters."

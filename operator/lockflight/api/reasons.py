@@ -184,6 +184,8 @@ APPLICATION_HELD = "ApplicationHeld"
 
 DOWNGRADE = "Downgrade"
 NOT_A_HOTFIX = "NotAHotfix"
+ROUTE_NOT_PERMITTED = "RouteNotPermitted"
+MIGRATION_IGNORED = "MigrationIgnored"
 BASE_NOT_RUNNING = "BaseNotRunning"
 HOTFIX_NOT_INCLUDED = "HotfixNotIncluded"
 
@@ -201,6 +203,7 @@ CALENDAR_INVALID = "CalendarInvalid"
 TRAIN_UNKNOWN = "TrainUnknown"
 TRAIN_NOT_DUE = "TrainNotDue"
 TRAIN_MISSED = "TrainMissed"
+CANDIDATE_REPLACED = "CandidateReplaced"
 LEAD_TIME_NOT_MET = "LeadTimeNotMet"
 
 FREEZE_ACTIVE = "FreezeActive"
@@ -320,6 +323,7 @@ CLOSED = "Closed"
 
 # Reasons of a hotfix's condition BackMerged
 MERGED = "Merged"
+HOTFIX_BACKED_OUT = "HotfixBackedOut"
 BACK_MERGE_DUE = "BackMergeDue"
 BACK_MERGE_OVERDUE = "BackMergeOverdue"
 

@@ -44,6 +44,7 @@ from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
 from lockflight.api.reviews import SourceReading, SourceRequest
+from lockflight.api.routes import RouteStatus, Warnings
 from lockflight.api.scans import MAX_SCAN_REPORTS, MAX_SCANS, Scan, ScanReport
 
 HELM_NAME = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
@@ -541,6 +542,8 @@ class Passage(Schema):
     beside: Neighbors = Field(
         (), description="Other applications that were running and verified at the same time, latest last."
     )
+    displaced: ObjectName | None = Field(None, description="The Release with a higher version that made way for it.")
+    warnings: Warnings | None = Field(None, description="Why this test says less about production than usual.")
 
     @property
     def signed(self) -> bool:
@@ -564,6 +567,7 @@ class Boarded(Schema):
     )
     moved: bool | None = Field(None, description="true: these are the times of movedTrains in the calendar.")
     missed_at: Time | None = Field(None, description="When the last train left without the release.")
+    replaces: ObjectName | None = Field(None, description="The candidate whose place it took after the cut-off.")
 
 
 class BackMerge(Schema):
@@ -576,6 +580,7 @@ class BackMerge(Schema):
     )
     calendar: ObjectName | None = Field(None, description="The ReleaseCalendar, as namespace/name.")
     merged_by: ObjectName | None = Field(None, description="The first Scheduled release that includes the hotfix.")
+    backed_out: bool | None = Field(None, description="true: it was rolled back, so it need not be merged.")
 
 
 class Obstacle(Schema):
@@ -655,6 +660,9 @@ class ReleaseStatus(Schema):
     )
     train: Annotated[str, Field(max_length=512)] | None = Field(
         None, description="Release trains, as shown by kubectl get."
+    )
+    route: RouteStatus | None = Field(
+        None, description="The route that a change asks for, or on which it reached production. Absent: the usual one."
     )
     back_merge: BackMerge | None = Field(None, description="For a Hotfix: set once it has been deployed to production.")
     obstacles: Annotated[tuple[Obstacle, ...], Field(max_length=32)] = Field(

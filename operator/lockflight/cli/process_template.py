@@ -245,6 +245,9 @@ spec:
       orderDownTo: SystemTest ## it may skip UAT, but no more
       ratify: {{approvals: {board}, within: 192h}} ## afterwards, at the next meeting
       reviewWithin: 192h
+  routes: ## only route Train waits for a train, also in UAT
+    enabled: [Train, Standard, Hotfix, Emergency, Rollback, Values]
+    replacementApprovals: [{{role: cab, count: 1}}] ## lets a fix take its candidate's place after the cut-off
 """
     return [_commented(each) for each in (integration, system_test, uat, production)]
 
@@ -314,8 +317,9 @@ def _team(company: Company, team: str) -> str:
     people = {role: team_subjects(company, team, role) for role in TEAM_ROLES}
     lines = []
     for environment in values["environments"]:
-        # The baseline says who approves.
+        # The baseline says who approves, and which routes there are.
         environment["spec"].pop("changeControl", None)
+        environment["spec"].pop("routes", None)
         if is_shared:
             environment["spec"]["target"] = {"namespace": f"{team}-{{application}}-{environment['name']}"}
         environment["spec"]["access"] = _access_of_team(environment["tier"], people)

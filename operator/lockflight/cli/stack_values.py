@@ -10,6 +10,7 @@ from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, ValidationError
 from lockflight.api.common import Label, Tier
 from lockflight.api.deployer import Deployer
 from lockflight.api.environment import Target
+from lockflight.api.routes import RouteKind
 from lockflight.assets import asset
 from lockflight.cli.releasespec import merged, read_values
 
@@ -24,7 +25,10 @@ _SMOKE = {"verification": [{"name": "smoke", "helmTest": {"timeout": "5m"}}]}
 _SPECS: dict[Tier, dict[str, Any]] = {
     Tier.SYSTEM_TEST: {"exit": {**_SMOKE, "signOffs": [{"role": "qa"}]}},
     Tier.UAT: {"exit": {"signOffs": [{"role": "business"}]}},
-    Tier.PRODUCTION: {"changeControl": {"normal": {"approvals": [{"role": "cab"}]}}},
+    Tier.PRODUCTION: {
+        "changeControl": {"normal": {"approvals": [{"role": "cab"}]}},
+        "routes": {"enabled": [kind.value for kind in RouteKind]},
+    },
 }
 _MAX_NAMESPACE_LENGTH = 63
 _SIGNERS = {Tier.SYSTEM_TEST: "qa", Tier.UAT: "business"}

@@ -74,6 +74,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
         "mayReplace": list(release.spec.replace or ()) if release else None,
         "verdicts": _verdicts(promotion),
         "authorization": status.authorization.dump() if status.authorization else None,
+        **({"route": status.route.dump()} if status.route else {}),
         "artifacts": _dumped(artifacts_of_start(restored)),
         "change": _change_facts(_without_other_stacks(change, stack))
         if change is not None and status.change == change_name_in_stack(change, stack)

@@ -20,6 +20,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
+from lockflight.api.routes import RouteKind, RouteRules
 from lockflight.api.standardchange import StandardChange, StandardUse
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import Ladder
@@ -144,6 +145,15 @@ class EffectiveEnvironment:
         return (root,) if self.calendar_in_root else tuple(dict.fromkeys((stack, root)))
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Destination:
+    """An environment of tier Production, as far as the routes to it depend on it."""
+
+    effective: EffectiveEnvironment
+    routes: RouteRules
+    calendar: ReleaseCalendar | None
+
+
 @dataclass(frozen=True, slots=True)
 class RelatedApplication:
     """Another application in the same environment. ``problem`` says why its running release cannot be determined."""
@@ -250,7 +260,7 @@ class Snapshot:
     standard_uses: tuple[StandardUse, ...] = ()
     """All recorded uses of the StandardChange."""
     hotfix_changes: tuple[ChangeRequest, ...] = ()
-    """For a release of type Hotfix: open changes of the stack that name it, for any environment."""
+    """The released name of ``route_changes``."""
     production_environments: frozenset[str] = frozenset()
     """Names of the stack's environments in tier Production."""
     running_in_clusters: frozenset[str] = frozenset()
@@ -296,6 +306,19 @@ class Snapshot:
     """For the debt of an emergency: the commits that ran before it. None: those that run now."""
     owed_images: tuple[str, ...] | None = None
     """For the debt of an emergency, which has no plan: the images whose scans it skipped."""
+    destinations: tuple[Destination, ...] = ()
+    """The environments with ``routes`` to which this one leads. In tier Production, at most this one itself."""
+    assumes_route: bool = False
+    """Only in forecasts: the change that asks for a route gets its approvals."""
+
+    @property
+    def route_changes(self) -> tuple[ChangeRequest, ...]:
+        """The open changes of the stack that ask for a route for this release, for any environment."""
+        return self.hotfix_changes
+
+    def enables(self, route: RouteKind) -> bool:
+        """Whether the rules of production let this route hold here."""
+        return any(route in each.routes.enabled for each in self.destinations)
 
     @property
     def change(self) -> ChangeRequest | None:

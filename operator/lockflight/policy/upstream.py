@@ -16,7 +16,7 @@ from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.decisions import sign_offs
 from lockflight.policy.approvals.evidence import evidence_failed_by, required_evidence
 from lockflight.policy.approvals.required import is_among, is_certainly
-from lockflight.policy.changes.hotfix import shorter_path
+from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.related_applications import merge_neighbors
 from lockflight.policy.environments.targets import RunningPeriod, execution_order, running_periods
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
@@ -162,19 +162,27 @@ class UpstreamPath:
     any_of_them: bool = False
     """Whether passing one of them is enough."""
     skipped: tuple[str, ...] = ()
-    """Environments that the calendar lets a hotfix skip."""
+    """Environments that the release's route lets it skip."""
+    is_proven_here: bool = False
+    """Whether it already runs in production, so that only the results count that it has upstream."""
 
 
 def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:
-    """The upstream environments that must be passed; a hotfix may take the calendar's shorter path.
+    """The upstream environments that must be passed. If any is skipped, all remaining ones must be.
 
-    Environments directly before Production are never skipped. If any is skipped, all remaining ones must be passed.
+    A hotfix may take the calendar's shorter path, but never skips those directly before Production. New values for
+    what production runs skip those that the release has never been in, such as one that was added later.
     """
-    direct = inputs.effective.promotes_from
-    usual_path = UpstreamPath(direct, inputs.effective.spec.require is Require.ANY and bool(direct))
-    declared = shorter_path(inputs.snapshot, now)
-    if declared is None or inputs.effective.spec.tier is Tier.PRODUCTION:
-        return usual_path
+    direct, route = inputs.effective.promotes_from, route_of(inputs.snapshot, now)
+    is_production = inputs.effective.spec.tier is Tier.PRODUCTION
+    is_proven_here = is_production and route.runs_here
+    any_of_them = inputs.effective.spec.require is Require.ANY and bool(direct)
+
+    def may_skip(environment: EffectiveEnvironment) -> bool:
+        if is_production:
+            return is_proven_here and find_passage(inputs.snapshot, environment.name) is None
+        return route.shorter_path is not None and environment.spec.tier not in route.shorter_path.tiers
+
     names: list[str] = []
     skipped: list[str] = []
     remaining = list(direct)
@@ -183,12 +191,12 @@ def upstream_path(inputs: GateInput, now: datetime) -> UpstreamPath:
         environment = inputs.snapshot.upstream.get(name)
         if name in names or name in skipped:
             continue
-        if environment is None or environment.spec.tier in declared.tiers or environment.spec.tier is Tier.LOCAL:
+        if environment is None or environment.spec.tier is Tier.LOCAL or not may_skip(environment):
             names.append(name)
         else:
             skipped.append(name)
             remaining += environment.promotes_from
-    return UpstreamPath(tuple(names), skipped=tuple(skipped)) if skipped else usual_path
+    return UpstreamPath(tuple(names), any_of_them and not skipped, tuple(skipped), is_proven_here)
 
 
 def passed_environments(inputs: GateInput, path: UpstreamPath) -> Mapping[str, Passage]:
@@ -305,7 +313,7 @@ def _sign_off_withdrawn_since(
     return None
 
 
-_MOST_IMAGES = 256
+_MAX_IMAGES = 256
 
 
 def updated_passages(  # noqa: PLR0913
@@ -389,13 +397,17 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
         deployed_at=status.deployed_at,
         promotion_uid=promotion.metadata.uid,
     )
+    if status.route is not None and (status.route.displaces or status.route.warnings):
+        base = base.with_fields(
+            displaced=status.route.displaces or base.displaced, warnings=status.route.warnings or base.warnings
+        )
     if status.verified_at is None:
         return base
     base = base.with_fields(beside=merge_neighbors(base.beside, status.beside))
     images = tuple(sorted({i for c in (status.plan.components if status.plan else ()) for i in c.images}))
     commits = sorted({each.commit for each in status.artifacts or () if each.commit and each.problem is None})
     arrived = {
-        "commits": tuple(commits[:_MOST_IMAGES]) or None,
+        "commits": tuple(commits[:_MAX_IMAGES]) or None,
         "deployed_at": status.deployed_at,
         "verified_at": status.verified_at,
         "promotion_uid": promotion.metadata.uid,
@@ -406,15 +418,15 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
             return base.with_fields(deployed_at=status.deployed_at, verified_at=status.verified_at)
         case Phase.SUCCEEDED:
             return base.with_fields(
-                **arrived, signed_off_at=status.finished_at, withdrawn=None, images=images[:_MOST_IMAGES]
+                **arrived, signed_off_at=status.finished_at, withdrawn=None, images=images[:_MAX_IMAGES]
             )
         case Phase.REJECTED:
-            return base.with_fields(**arrived, signed_off_at=None, withdrawn=None, images=images[:_MOST_IMAGES])
+            return base.with_fields(**arrived, signed_off_at=None, withdrawn=None, images=images[:_MAX_IMAGES])
         case _ if base.signed_off_at is not None:
             # The earlier sign-off does not cover the new deployment's images.
             return base.with_fields(**arrived)
         case _:
-            return base.with_fields(**arrived, images=images[:_MOST_IMAGES])
+            return base.with_fields(**arrived, images=images[:_MAX_IMAGES])
 
 
 def _with_withdrawal(

@@ -57,6 +57,7 @@ from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.change.data_obstacles import data_obstacles
+from lockflight.workflow.change.route import with_route
 from lockflight.workflow.gather import rule_objects
 from lockflight.workflow.gather.artifacts import look_up_ahead
 from lockflight.workflow.gather.coverage import kept_contributions
@@ -198,10 +199,12 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     several = (e for e in environments.values() if e.clusters)
     running = running or any(row.release == release.metadata.name for e in several for row in e.status.targets)
     in_use = running or any(is_open(p) for p in promotions)
-    trains, leaves_at = await assign_trains(deps, release, promotions, effective_environments)
+    routed, route_ends_at = await with_route(deps, release, promotions, effective_environments)
+    trains, leaves_at = await assign_trains(deps, routed, promotions, effective_environments)
     status = status.with_fields(
         environments=rows,
         passed=passed or None,
+        route=routed.status.route,
         trains=trains,
         train=", ".join(dict.fromkeys(row.name for row in trains)) or None,
         in_use=in_use,
@@ -217,7 +220,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     _warn_if_back_merge_overdue(deps, release, written)
     next_check = await _create_automatic_promotions(deps, written, effective_environments)
     written = await set_promotable_condition(deps, written, effective_environments, promotions)
-    times = (retry_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
+    times = (retry_at, route_ends_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
     # Last, because they may need the archive, for which nothing else waits.
     await _record_failures(deps, written)
     await keep_scans(deps, _latest(deps, written), effective_environments.values())

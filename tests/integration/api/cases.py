@@ -291,6 +291,13 @@ CASES = [
     Case(
         "Environment",
         "spec",
+        "routes is only allowed in tier Production, and holds in the environments before it: move it there",
+        {"spec.tier": "Production", "spec.routes": {"enabled": ["Standard"]}},
+        {"spec.tier": "UAT", "spec.data": DROP, "spec.routes": {"enabled": ["Standard"]}},
+    ),
+    Case(
+        "Environment",
+        "spec",
         "governance is only allowed in tiers UAT and Production: remove it",
         {"spec.tier": "UAT", "spec.data": DROP, "spec.governance": {"approvals": [{"role": "cab"}]}},
         {"spec.tier": "SystemTest", "spec.data": DROP, "spec.governance": {"approvals": [{"role": "cab"}]}},
@@ -617,6 +624,13 @@ CASES = [
         "a Local environment does not count as tested: remove Local from tiers",
         {"spec.hotfix.tiers": ["Integration", "UAT", "Production"]},
         {"spec.hotfix.tiers": ["Local", "UAT", "Production"]},
+    ),
+    Case(
+        "ChangeRequest",
+        "spec",
+        "replaces is only allowed in a Normal change with releaseRef and without hotfix: remove it",
+        {"spec.replaces": {"release": "payments-2.3.0", "train": "2026.12"}},
+        {"spec.replaces": {"release": "payments-2.3.0", "train": "2026.12"}, "spec.hotfix": {"defect": "PAY-512"}},
     ),
     Case(
         "ChangeRequest",

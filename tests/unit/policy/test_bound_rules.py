@@ -50,6 +50,7 @@ NOT_BOUND = {
     "access": "is about people, not the release; gate AccessLadder judges the real rights at the start",
     "programs": "the same",
     "governance": "approves itself; gate Rules judges it at the start",
+    "routes": "says when a release may move, as the calendar does; the gates judge it at the start",
     "onFailure": "the rollback plan of the change takes precedence",
     "autoPromote": "a promotion passes the same gates, whoever creates it",
     "autoRetries": "the same, and changeControl.attempts limits them",

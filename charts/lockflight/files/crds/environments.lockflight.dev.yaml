@@ -1644,6 +1644,64 @@ spec:
                 description: 'true: no release can enter anymore. Running releases
                   remain until they are removed.'
                 type: boolean
+              routes:
+                description: The routes to this environment, which then hold in the
+                  test environments before it, too.
+                properties:
+                  enabled:
+                    description: Releases on these routes may displace newer versions
+                      in test environments. Only those on route Train wait for a train.
+                      Under a baseline, only the routes that the baseline enables
+                      count.
+                    items:
+                      description: A route to production. Values is that of new values
+                        for what production runs.
+                      enum:
+                      - Train
+                      - Standard
+                      - Hotfix
+                      - Emergency
+                      - Rollback
+                      - Values
+                      type: string
+                    maxItems: 6
+                    type: array
+                    x-kubernetes-list-type: set
+                  replacementApprovals:
+                    description: 'Approvals of its change that let a release replace
+                      the candidate of a train after the cut-off, without a lead time.
+                      Absent: no candidate can be replaced.'
+                    items:
+                      description: How many different people with a role are required.
+                      properties:
+                        count:
+                          description: Number of different people. Default 1.
+                          format: int64
+                          maximum: 10
+                          minimum: 1
+                          type: integer
+                        role:
+                          description: The role, as named in RBAC (approvalroles).
+                          maxLength: 40
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                      required:
+                      - role
+                      type: object
+                    maxItems: 8
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - role
+                    x-kubernetes-list-type: map
+                  testBeforeApproval:
+                    description: 'true: in test environments, an enabled route holds
+                      as soon as its change is raised, but skips no tier and no freeze.
+                      Needed if valuesFrom names a Secret, because then a change can
+                      be approved only after its release was tested.'
+                    type: boolean
+                type: object
               soak:
                 description: Minimum time that a release must run verified and uninterrupted
                   in the upstream environment.
@@ -2141,6 +2199,10 @@ spec:
               rule: '!(self.tier in [''UAT'', ''Production'']) || !has(self.entry)
                 || !has(self.entry.images) || !has(self.entry.images.require) || self.entry.images.require
                 == ''Digest'''
+            - fieldPath: .routes
+              message: 'routes is only allowed in tier Production, and holds in the
+                environments before it: move it there'
+              rule: '!has(self.routes) || self.tier == ''Production'''
             - fieldPath: .governance
               message: 'governance is only allowed in tiers UAT and Production: remove
                 it'

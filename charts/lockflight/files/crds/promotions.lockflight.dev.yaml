@@ -1521,6 +1521,73 @@ spec:
                 maxLength: 71
                 pattern: ^sha256:[0-9a-f]{64}$
                 type: string
+              route:
+                description: The route of a release, and on whose authority it takes
+                  it.
+                properties:
+                  change:
+                    description: The change that permits the route.
+                    maxLength: 253
+                    type: string
+                  displaces:
+                    description: 'In a promotion: the Release with a higher version
+                      that has to make way for it.'
+                    maxLength: 253
+                    type: string
+                  kind:
+                    description: A route to production. Values is that of new values
+                      for what production runs.
+                    enum:
+                    - Train
+                    - Standard
+                    - Hotfix
+                    - Emergency
+                    - Rollback
+                    - Values
+                    type: string
+                  message:
+                    description: The route and its authority, as a sentence.
+                    maxLength: 1024
+                    type: string
+                  replaces:
+                    description: The candidate whose place on a train a release takes.
+                    properties:
+                      release:
+                        description: The Release that is replaced.
+                        maxLength: 253
+                        type: string
+                      train:
+                        description: Name of its train.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - release
+                    - train
+                    type: object
+                  requested:
+                    description: A route that was asked for, but is not permitted
+                      yet.
+                    enum:
+                    - Train
+                    - Standard
+                    - Hotfix
+                    - Emergency
+                    - Rollback
+                    - Values
+                    type: string
+                  warnings:
+                    description: 'In a promotion: why a test in this environment says
+                      less about production than usual.'
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 4
+                    type: array
+                required:
+                - kind
+                - message
+                type: object
+                x-kubernetes-map-type: atomic
               signOffs:
                 default: []
                 description: One person's confirmation that the release passed this

@@ -104,6 +104,8 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.NOT_ON_BRANCH: "Commit not on its branch",
         reasons.TAG_NOT_CONFIRMED: "Tag not confirmed",
         reasons.NOT_A_HOTFIX: "Hotfix not confirmed",
+        reasons.ROUTE_NOT_PERMITTED: "Change not approved",
+        reasons.CANDIDATE_REPLACED: "Replaced",
         reasons.REQUIREMENT_MISSING: "Dependency missing",
         reasons.REQUIREMENT_NOT_MET: "Wrong dependency version",
         reasons.REQUIREMENT_NOT_VERIFIED: "Dependency not verified",

@@ -329,7 +329,7 @@ def pattern_approvals(
 def questions(s: Snapshot) -> Iterator[Question]:
     """All access reviews needed to evaluate a promotion."""
     promotion, release, effective = s.promotion, s.release, s.effective
-    changes = {change.metadata.uid: change for change in (s.change, *s.hotfix_changes) if change is not None}
+    changes = {change.metadata.uid: change for change in (s.change, *s.route_changes) if change is not None}
     for change in changes.values():
         yield from change_approvals_for_target(s, change, (), None).questions(s.rights.persons)
     if release is not None and promotion.status.phase is Phase.AWAITING_SIGN_OFF:

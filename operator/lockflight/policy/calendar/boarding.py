@@ -8,6 +8,7 @@ from typing import Final
 
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.trains import Train, Trains, trains
 
 _FAR: Final = 150
@@ -89,6 +90,12 @@ def _follow_move(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarde
 def _first_train_for(calendar_trains: Trains, created: datetime) -> Train:
     """The first train whose cut-off lies after ``created``."""
     return next(train for train in calendar_trains.since(_day(calendar_trains, created)) if created < train.cut_off)
+
+
+def board_late(calendar: ReleaseCalendar, replacement: Replacement, now: datetime) -> Boarded | None:
+    """The place of the candidate that is replaced; None if the calendar has no such train. Raises InvalidTime."""
+    train = trains(calendar).find_train(replacement.train, now) if calendar.spec.sprint is not None else None
+    return _row(calendar, train).with_fields(replaces=replacement.release) if train is not None else None
 
 
 def _requested_train(calendar_trains: Trains, requested: str | None, first_train: Train) -> tuple[Train, str | None]:

@@ -50,6 +50,7 @@ from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.lifecycle import ChangeState, change_state, missing_statements, roles_required
 from lockflight.policy.changes.override import override_approvals
 from lockflight.policy.changes.risk import change_base, declared_risk, effective_risk, highest_risk
+from lockflight.policy.changes.route import replacement_approvals
 from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.rights import Rights
@@ -323,7 +324,7 @@ def required_approvals(
     freezes: Sequence[FreezeWindow] = (),
     calendars: Sequence[ReleaseCalendar] = (),
 ) -> tuple[RoleCount, ...]:
-    """Return the approvals that the change needs: for its environments, for freezes to override, and for a hotfix.
+    """Return the approvals that the change needs: for its environments, for freezes to override, and for its route.
 
     A standard change only needs those for freezes.
     """
@@ -339,9 +340,9 @@ def required_approvals(
         for name in change.spec.environments
         if name in effective_environments
     )
-    hotfix_needs = hotfix_approvals(change, calendars)
+    route_needs = hotfix_approvals(change, calendars) or replacement_approvals(change, effective_environments.values())
     return merge_role_counts(
-        [*(normal_change_approvals(c.normal, risk) for c in controls if c and c.normal), *overrides, hotfix_needs]
+        [*(normal_change_approvals(c.normal, risk) for c in controls if c and c.normal), *overrides, route_needs]
     )
 
 

@@ -1,23 +1,21 @@
 """Hotfixes: when a release counts as one, which releases contain it, and by when it must be merged back."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import ChangeType, Condition, RoleCount, condition, find, parse_duration
+from lockflight.api.common import Condition, RoleCount, condition, parse_duration
 from lockflight.api.release import BackMerge, Release, ReleaseType
 from lockflight.api.releasecalendar import DEFAULT_BACK_MERGE, HotfixCount, HotfixRule, ReleaseCalendar
-from lockflight.policy.approvals.decisions import change_approvals_for_target
-from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
+from lockflight.policy.approvals.required import merge_role_counts
 from lockflight.policy.calendar.boarding import calendar_key
-from lockflight.policy.changes.emergency import is_emergency
+from lockflight.policy.changes.base_release import wrong_base as wrong_base
+from lockflight.policy.changes.route import route_of
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import create_release_command
-from lockflight.policy.terms.digests import change_digest
-from lockflight.policy.terms.plan import HelmStatus, short_digest
 from lockflight.policy.terms.versions import version_order
 
 
@@ -36,18 +34,15 @@ def hotfix_status(s: Snapshot, now: datetime) -> HotfixStatus | None:
     release = s.release
     if release is None or release.spec.type is not ReleaseType.HOTFIX:
         return None
-    problem = wrong_base(s)
-    if problem is not None:
-        return HotfixStatus(counts=False, reason=problem)
-    results = [_confirmed_by(s, change, now) for change in _candidates(s)]
-    unconfirmed = HotfixStatus(counts=False, reason=f"no open change confirms that {release.metadata.name} is a hotfix")
-    return next((each for each in results if each.counts), results[0] if results else unconfirmed)
+    route = route_of(s, now)
+    if route.is_confirmed_hotfix:
+        return HotfixStatus(counts=True, reason=route.authority, until=route.until)
+    return HotfixStatus(counts=False, reason=route.request.problem if route.request else route.authority)
 
 
 def counts_as_hotfix(s: Snapshot, now: datetime) -> bool:
     """Return whether the promotion's release is a hotfix that a change confirms."""
-    status = hotfix_status(s, now)
-    return status is not None and status.counts
+    return route_of(s, now).is_confirmed_hotfix
 
 
 def hotfix_rule(s: Snapshot) -> HotfixRule | None:
@@ -57,12 +52,7 @@ def hotfix_rule(s: Snapshot) -> HotfixRule | None:
 
 def shorter_path(s: Snapshot, now: datetime) -> HotfixRule | None:
     """Return the calendar's hotfix rules if the release counts as a hotfix and they include the environment's tier."""
-    if s.release is None or s.release.spec.type is not ReleaseType.HOTFIX or s.effective is None:
-        return None
-    declared = hotfix_rule(s)
-    if declared is None or s.effective.spec.tier not in declared.tiers:
-        return None
-    return declared if counts_as_hotfix(s, now) else None
+    return route_of(s, now).shorter_path
 
 
 def hotfix_approvals(change: ChangeRequest, calendars: Iterable[ReleaseCalendar | None]) -> tuple[RoleCount, ...]:
@@ -72,47 +62,6 @@ def hotfix_approvals(change: ChangeRequest, calendars: Iterable[ReleaseCalendar 
     return merge_role_counts(
         calendar.spec.hotfix.approvals for calendar in calendars if calendar and calendar.spec.hotfix
     )
-
-
-def wrong_base(s: Snapshot) -> str | None:
-    """Return why the release is not based on what production runs; None if it is.
-
-    For a promotion to production, Helm's storage says what runs; otherwise, the status of the releases.
-    """
-    release = s.release
-    if release is None or release.spec.based_on is None:
-        return "spec.basedOn is missing"
-    name, base = release.spec.based_on.name, s.releases_by_name.get(release.spec.based_on.name)
-    if base is None or base.status.digest is None:
-        return f"spec.basedOn: release {name} of {release.spec.application} does not exist in {s.stack}"
-    if version_order(release.spec.version) <= version_order(base.spec.version):
-        return (
-            f"spec.version {release.spec.version} is not higher than {base.spec.version}, the version of spec.basedOn"
-        )
-    if s.effective is not None and s.effective.name in s.production_environments:
-        if s.plan is not None:
-            running = _what_runs_instead(s, base, release)
-            if running is None:
-                return None
-            return f"spec.basedOn is {name}, but {s.effective.name} runs {running}: base the hotfix on what runs there"
-        if s.promotion.status.execution is not None:
-            # The base was checked before the start. What runs now is already the result of this promotion.
-            return None
-    if not any(_runs_in_production(s, each) for each in (base, release)):
-        return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
-    return None
-
-
-def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | None:
-    """What Helm's storage shows in place of the base or the hotfix; None if it shows those."""
-    if _runs_in_another_cluster(s, (base, hotfix)):
-        return None
-    expected = {short_digest(each.status.digest) for each in (base, hotfix) if each.status.digest is not None}
-    deployed = [each for each in s.revisions if each.status is HelmStatus.DEPLOYED]
-    if not deployed:
-        return "nothing"
-    unexpected = sorted({each.version or "something else" for each in deployed if each.release_digest not in expected})
-    return ", ".join(unexpected).replace("_", "+") if unexpected else None
 
 
 def hotfix_origin(release: Release, releases: Mapping[str, Release]) -> Release | None:
@@ -140,87 +89,6 @@ def contains_hotfix(release: Release, hotfix: str, releases: Mapping[str, Releas
             based = (spec.based_on.name,) if spec.based_on else ()
             pending += [other for other in (*spec.includes, *based) if other not in visited]
     return False
-
-
-def _runs_in_another_cluster(s: Snapshot, releases: Iterable[Release]) -> bool:
-    """Return whether one of these runs in any cluster of the environment. Until a promotion has reached all of them,
-    others run something else."""
-    if s.environment is None or not s.environment.clusters:
-        return False
-    verified = {row.digest for row in s.environment.status.targets if row.verified_at is not None}
-    return any(each.status.digest in verified for each in releases)
-
-
-def _runs_in_production(s: Snapshot, release: Release) -> bool:
-    return release.status.digest in s.running_in_clusters or any(
-        row.name in s.production_environments
-        and row.environment_uid == s.upstream_uids.get(row.name)
-        and row.digest == release.status.digest
-        and row.running_since is not None
-        for row in release.status.environments
-    )
-
-
-def _candidates(s: Snapshot) -> Iterator[ChangeRequest]:
-    """Yield the changes that may confirm the hotfix: with change control, only the promotion's own."""
-    controlled = s.effective is not None and s.effective.spec.change_control is not None
-    if controlled:
-        yield from (s.change,) if s.change is not None else ()
-    else:
-        yield from s.hotfix_changes
-
-
-def _confirmed_by(s: Snapshot, change: ChangeRequest, now: datetime) -> HotfixStatus:
-    """Return whether this change confirms the hotfix and has the calendar's hotfix approvals."""
-    name, spec, status = change.metadata.name, change.spec, change.status
-    ended = status.phase is not None and status.phase.ended and status.observed_generation == change.metadata.generation
-    if ended or spec.cancel is not None or spec.hold is not None or change.metadata.deletion_timestamp is not None:
-        return HotfixStatus(counts=False, reason=f"change {name} has ended or is on hold")
-    if s.release is None or spec.release != s.release.metadata.name:
-        return HotfixStatus(counts=False, reason=f"change {name} is for another release")
-    if change.metadata.creator is None or lacks_submission(change, s.rights.persons):
-        command = f"lockflight -n {change.metadata.namespace} change submit {name}"
-        return HotfixStatus(counts=False, reason=f"no person has submitted change {name}: {command}")
-    if is_emergency(change):
-        return _confirmed_by_emergency(s, change)
-    if spec.type is not ChangeType.NORMAL or spec.hotfix is None:
-        return HotfixStatus(counts=False, reason=f"change {name} does not confirm it: set its spec.hotfix.defect")
-    declared = hotfix_rule(s)
-    if declared is None:
-        return HotfixStatus(counts=False, reason="the environment's calendar has no hotfix rules (spec.hotfix)")
-    current_plan = status.plan_digest if status.plan_digest == change_digest(status.plans) else None
-    count = change_approvals_for_target(s, change, declared.approvals, current_plan).count(s.rights, now)
-    if count.complete:
-        people = ", ".join(count.people)
-        return HotfixStatus(
-            counts=True, reason=f"change {name} ({spec.hotfix.defect}), approved by {people}", until=count.until
-        )
-    if count.rejected_by:
-        return HotfixStatus(counts=False, reason=f"change {name} was rejected by {count.rejected_by}")
-    return HotfixStatus(
-        counts=False,
-        reason=f"change {name} lacks hotfix approvals: it needs {count.missing}",
-    )
-
-
-def _confirmed_by_emergency(s: Snapshot, change: ChangeRequest) -> HotfixStatus:
-    """Return whether this is an approved emergency for production, without any rejection."""
-    name, status = change.metadata.name, change.status
-    approved = find(status.conditions, reasons.APPROVED)
-    is_approved = (
-        approved is not None
-        and approved.status == "True"
-        and approved.observed_generation == change.metadata.generation
-        and not any(entry.decision == "Rejected" for entry in status.approvals)
-    )
-    if not set(change.spec.environments) & s.production_environments:
-        return HotfixStatus(counts=False, reason=f"emergency {name} is not for an environment of tier Production")
-    if len(status.observed) != len(status.approvals):
-        # Gate ChangeControl counts the approvals itself, so it may be open before the change's status says so.
-        return HotfixStatus(counts=False, reason=f"the latest decision on emergency {name} is still being processed")
-    if not is_approved:
-        return HotfixStatus(counts=False, reason=f"emergency {name} is not approved")
-    return HotfixStatus(counts=True, reason=f"emergency {name} is approved")
 
 
 # Merging hotfixes back
@@ -259,7 +127,24 @@ def back_merge(
         )
     if previous.merged_by is not None:
         return previous
-    return previous.with_fields(merged_by=_first_release_with(hotfix, releases))
+    backed_out = _is_backed_out(hotfix, production.keys(), releases) or None
+    return previous.with_fields(merged_by=_first_release_with(hotfix, releases), backed_out=backed_out)
+
+
+def _is_backed_out(hotfix: Release, production: Collection[str], releases: Mapping[str, Release]) -> bool:
+    """Whether production went back to a lower version wherever it had the hotfix, and has not got it again."""
+    passages = [each for each in hotfix.status.environments if each.name in production]
+    if any(each.running_since is not None for each in passages):
+        return False
+    if hotfix.status.back_merge is not None and hotfix.status.back_merge.backed_out:
+        return True
+    own = version_order(hotfix.spec.version)
+    lower = [each for each in releases.values() if version_order(each.spec.version) < own]
+    arrivals = [passage for each in lower for passage in each.status.environments if passage.running_since]
+    return bool(passages) and all(
+        any(each.name == passage.name and each.deployed_at >= passage.deployed_at for each in arrivals)
+        for passage in passages
+    )
 
 
 def back_merged_condition(hotfix: Release, now: datetime) -> Condition | None:
@@ -269,6 +154,11 @@ def back_merged_condition(hotfix: Release, now: datetime) -> Condition | None:
         return None
     if merge_status.merged_by is not None:
         reason, message = reasons.MERGED, f"release {merge_status.merged_by} contains this hotfix"
+    elif merge_status.backed_out:
+        reason, message = (
+            reasons.HOTFIX_BACKED_OUT,
+            "this hotfix was rolled back, so no later release has to contain it",
+        )
     elif merge_status.due_by is not None and now >= merge_status.due_by:
         reason = reasons.BACK_MERGE_OVERDUE
         due = _utc(merge_status.due_by)
@@ -292,7 +182,9 @@ def count_hotfixes(calendar: ReleaseCalendar, releases: Iterable[Release]) -> Ho
         if (merge_status := r.status.back_merge) is not None and merge_status.calendar == calendar_key(calendar)
     ]
     open_ = sorted(
-        (f.due_by or f.since, f"{r.metadata.namespace}/{r.metadata.name}") for r, f in rows if not f.merged_by
+        (merge.due_by or merge.since, f"{release.metadata.namespace}/{release.metadata.name}")
+        for release, merge in rows
+        if not (merge.merged_by or merge.backed_out)
     )
     return HotfixCount(count=len(rows), not_merged=tuple(name for _, name in open_[:64])) if rows else None
 

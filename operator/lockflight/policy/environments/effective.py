@@ -22,6 +22,7 @@ from lockflight.api.environment import (
 )
 from lockflight.api.environment_rules import DataClass, DataRules, DriftMode, DriftRules
 from lockflight.api.evidence import PULL_REQUEST
+from lockflight.api.routes import RouteRules
 from lockflight.policy.access import ladder
 from lockflight.policy.access.ladder import merge_programs
 from lockflight.policy.analysis.rules import check_metric_rules, merge_checks, merge_watch
@@ -103,7 +104,8 @@ def merge_baseline(
     problems = _Problems()
     tier, spec = environment.spec.tier, environment.spec
     base = _baseline_over_defaults(TIER_DEFAULTS[tier], baseline.spec) if baseline else TIER_DEFAULTS[tier]
-    merged = _merge_spec(spec, base, problems)
+    routes = _merge_routes(spec.routes, base.routes) if baseline else spec.routes
+    merged = _merge_spec(spec, base, problems).with_fields(routes=routes)
     upstream = upstream_environments(environment, stack)
     _check_tier_minimum(merged, problems)
     check_metric_rules(merged, problems.refuse)
@@ -191,6 +193,18 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problem
         canary=merge_canary_rules(spec.canary, base.canary, problems.refuse),
         helm=merge_helm_rules(spec.helm, base.helm, problems.refuse),
         deployer=spec.deployer or base.deployer,
+    )
+
+
+def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules | None:
+    """What both permit. More is no error, because ``stack init`` enables routes without knowing the baseline."""
+    if own is None or base is None:
+        return base
+    needs = base.replacement_approvals
+    return RouteRules(
+        enabled=tuple(kind for kind in base.enabled if kind in own.enabled),
+        replacement_approvals=merge_role_counts([needs, own.replacement_approvals or ()]) if needs else None,
+        test_before_approval=base.test_before_approval and own.test_before_approval is not False,
     )
 
 

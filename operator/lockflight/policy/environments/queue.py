@@ -5,9 +5,10 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import format_duration, parse_duration
+from lockflight.api.common import Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
+from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.rules import verification_time
 from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters
@@ -25,14 +26,14 @@ _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 def superseded_by(s: Snapshot) -> Promotion | None:
     """The promotion of a higher version that supersedes this one, if any.
 
-    It must be of the same release type, with gate Order open and no gate denied. Promotions with a change are never
-    superseded.
+    It must be of the same release type and of no later train, with gate Order open and no gate denied. Promotions with
+    a change are never superseded.
     """
     spec = s.promotion.spec
     if (
         s.release is None
         or s.changes
-        or s.hotfix_changes
+        or s.route_changes
         or spec.change_request_ref is not None
         or spec.action is not Action.DEPLOY
         or (isinstance(s.drift, Drift) and s.drift.digest and redeploys_current_release(s))
@@ -44,9 +45,19 @@ def superseded_by(s: Snapshot) -> Promotion | None:
         release = s.releases_by_name.get(peer.spec.release_ref.name)
         if release is None or peer.spec.action is not Action.DEPLOY or peer.spec.abort:
             continue
-        if _type(release) is _type(s.release) and version_order(release.spec.version) > own_version:
+        is_higher = _type(release) is _type(s.release) and version_order(release.spec.version) > own_version
+        if is_higher and not _takes_later_train(s, release, s.release):
             return peer
     return None
+
+
+def _takes_later_train(s: Snapshot, release: Release, other: Release) -> bool:
+    """Without route Train, the environments below UAT know no trains."""
+    knows_trains = s.enables(RouteKind.TRAIN) or (
+        s.effective is not None and s.effective.spec.tier.rank >= Tier.UAT.rank
+    )
+    times = {each.calendar: each.production for each in other.status.trains}
+    return knows_trains and any(each.production > times.get(each.calendar, _NEVER) for each in release.status.trains)
 
 
 def redeploys_current_release(s: Snapshot) -> bool:
@@ -62,12 +73,12 @@ def redeploys_current_release(s: Snapshot) -> bool:
     return bool(deployed) or (target is not None and target.digest == digest)
 
 
-def promotion_ahead(s: Snapshot, *, urgent: bool = False) -> Promotion | None:
+def promotion_ahead(s: Snapshot, *, urgent: bool = False, overtakes: bool = False) -> Promotion | None:
     """The promotion that must run before this one: the one scheduled earlier or, if equal, created earlier.
 
     Only promotions that wait for nothing but time count. Otherwise a newer version could run first and turn an older,
     approved one into a downgrade. An ``urgent`` one does not wait while another pauses between two clusters. A
-    rollback does not wait for one that the calendar holds, either.
+    rollback, and one that ``overtakes``, does not wait for one that the calendar holds, either.
     """
     own_place, is_rollback = _queue_order(s, s.promotion), s.promotion.spec.action is Action.ROLLBACK
     earlier = [
@@ -76,7 +87,7 @@ def promotion_ahead(s: Snapshot, *, urgent: bool = False) -> Promotion | None:
         if _waits_only_for_time(p)
         and _queue_order(s, p) < own_place
         and not (urgent and _waits_for_next_cluster(p))
-        and not (is_rollback and _waits_for_calendar(p))
+        and not ((is_rollback or overtakes) and _waits_for_calendar(p))
     ]
     return min(earlier, key=lambda p: _queue_order(s, p), default=None)
 

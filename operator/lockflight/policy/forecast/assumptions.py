@@ -69,6 +69,11 @@ def without_change(s: Snapshot) -> Snapshot:
     )
 
 
+def with_approved_route(s: Snapshot) -> Snapshot:
+    """Return the snapshot in which the change that asks for a route gets its approvals."""
+    return _in_all_clusters(s, lambda each: replace(each, assumes_route=True))
+
+
 def _in_all_clusters(s: Snapshot, change: Callable[[Snapshot], Snapshot]) -> Snapshot:
     """Return the snapshot with ``change`` applied to that of each cluster."""
     return replace(change(s), other_clusters=tuple(map(change, s.other_clusters)))

@@ -12,10 +12,11 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.promotion import Forecast, Outcome, WaitingFor
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.forecast.assumptions import NEW_CHANGE, assume_resolved, without_change
+from lockflight.policy.changes.route import route_of
+from lockflight.policy.forecast.assumptions import NEW_CHANGE, assume_resolved, with_approved_route, without_change
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.verdicts import NamedVerdict
+from lockflight.policy.terms.verdicts import NamedVerdict, waiting
 
 HORIZON: Final = timedelta(days=366)
 """Starts later than this are not forecast."""
@@ -126,6 +127,18 @@ class _Search:
             self._wait(closed)
         return stuck
 
+    def assume_route(self) -> bool:
+        """Assume the approvals of a route that a change asks for. Returns whether any were missing."""
+        request = route_of(self.s, self.at).request
+        if request is None or not request.waiting_for:
+            return False
+        if self.s.change is None:
+            # With a change of its own, gate ChangeControl names the same people.
+            cause = NamedVerdict(reasons.CADENCE, waiting(reasons.ROUTE_NOT_PERMITTED, request.problem))
+            self.people |= dict.fromkeys(request.waiting_for, cause)
+        self.s = with_approved_route(self.s)
+        return True
+
     def _denied(self, row: NamedVerdict) -> NamedVerdict | None:
         if not self.renew or row.verdict.reason not in _RENEWABLE or not self.s.changes:
             return row
@@ -179,6 +192,8 @@ def forecast_start(  # noqa: PLR0913
     evaluated.
     """
     search = _Search(s, now, given_at or now, set(resolved_gates), renew)
+    if search.assume_route():
+        verdicts = None
     blocked: NamedVerdict | None = None
     start: datetime | None = None
     for step in range(max_steps):

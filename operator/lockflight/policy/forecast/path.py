@@ -11,6 +11,7 @@ from lockflight.api.environment import Require
 from lockflight.api.promotion import Outcome, Phase, Promotion, PromotionStatus, WaitingFor
 from lockflight.api.release import Passage, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.decisions import DEFAULT_VALID_FOR
 from lockflight.policy.calendar.boarding import UnknownTrain, assign_train
 from lockflight.policy.calendar.freezes import FreezeTime, freeze_times
@@ -19,6 +20,8 @@ from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.schedule import EntryKind, build_schedule
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
 from lockflight.policy.calendar.windows import FOREVER, Target, critical_freezes, freeze_selects
+from lockflight.policy.changes.replacement import with_place
+from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.pause import time_between_clusters
 from lockflight.policy.environments.queue import ExpectedDuration, expected_duration
 from lockflight.policy.environments.waves import (
@@ -27,7 +30,7 @@ from lockflight.policy.environments.waves import (
     pause_ends_at,
     promotion_in,
 )
-from lockflight.policy.forecast.assumptions import NEW_CHANGE, with_passage
+from lockflight.policy.forecast.assumptions import NEW_CHANGE, with_approved_route, with_passage
 from lockflight.policy.forecast.clusters import forecast_further_clusters
 from lockflight.policy.forecast.forecast import Delay, StartForecast, forecast_start, people_to_act
 from lockflight.policy.forecast.outlook import Outlook, Stack
@@ -37,6 +40,7 @@ from lockflight.policy.terms.verdicts import NamedVerdict
 from lockflight.policy.upstream import find_passage, upstream_path
 
 _MAX_NOTES = 12
+_WITHOUT_MEETING = (RouteKind.STANDARD, RouteKind.EMERGENCY)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,11 +85,13 @@ def _calendar_notes(
         zone = load_time_zone(calendar.spec.time_zone)
         return f"{when.astimezone(zone):%Y-%m-%d %H:%M %Z}" if when != FOREVER else "it is lifted"
 
-    meeting = meeting_for(calendar, raised) if is_controlled else None
+    route = route_of(with_approved_route(s), start)
+    goes_to_meeting = is_controlled and route.needs_lead_time and route.kind not in _WITHOUT_MEETING
+    meeting = meeting_for(calendar, raised) if goes_to_meeting else None
     if meeting is not None and meeting.at >= now:
         yield [Note(meeting.at, f"CAB meeting {meeting.name}, for changes raised before {local(meeting.submit_by)}")]
-    if s.release is not None and tier.rank >= Tier.UAT.rank and calendar.spec.sprint is not None:
-        train = assign_train(s.release, calendar, start).row
+    if s.release is not None and tier.rank >= Tier.UAT.rank and calendar.spec.sprint is not None and route.needs_train:
+        train = assign_train(with_place(s.release, calendar, route.replaces, start), calendar, start).row
         opens = train.production if tier is Tier.PRODUCTION else train.candidate
         yield [Note(opens, f"train {train.name} opens, until {local(train.production_until)}")]
     entries = build_schedule([calendar], (), (), reached, start + timedelta(seconds=1)).entries
@@ -183,7 +189,7 @@ def _order(objects: Stack, release: Release, target: str, now: datetime) -> Iter
 
 def _before(objects: Stack, release: Release, name: str, now: datetime) -> Sequence[str]:
     """Return the environments that must be passed directly before ``name``. A hotfix may skip some."""
-    s = objects.outlook(release, name).snapshot
+    s = with_approved_route(objects.outlook(release, name).snapshot)
     if s.environment is None or s.effective is None:
         return ()
     return upstream_path(GateInput(s, release, s.environment, s.effective), now).names

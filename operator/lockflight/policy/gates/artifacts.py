@@ -72,6 +72,8 @@ def _unpinned_images(plan: Plan, rule: ImagePolicy, now: datetime) -> Verdict | 
 
 def _same_images_as_upstream(inputs: GateInput, plan: Plan, rule: ImagePolicy, now: datetime) -> Verdict:
     upstream = upstream_path(inputs, now)
+    if upstream.is_proven_here and upstream.skipped:
+        return _same_images_as_before(inputs, plan, rule)
     if not upstream.names:
         return passed(f"{len(plan.images)} image(s)")
     passages = passed_environments(inputs, upstream)
@@ -119,6 +121,10 @@ def _same_images_as_before(inputs: GateInput, plan: Plan, rule: ImagePolicy) -> 
     verified_images = _image_identities(row.images if row is not None else ())
     verified_images |= _copies(inputs, plan, verified_images)
     different = _images_where(plan, lambda image: not _is_among(image, verified_images, rule))
+    if different and not inputs.rollback:
+        advice = _how_to_name_registries(inputs, plan, verified_images) or "create a new version instead"
+        message = f"{inputs.release.metadata.name} runs here without {different}, and only its values may change"
+        return denied(reasons.IMAGE_NOT_TESTED_UPSTREAM, f"{message}: {advice}")
     if different:
         advice = _how_to_name_registries(inputs, plan, verified_images) or "roll back to another release"
         return denied(

@@ -4,13 +4,15 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import ChangeType, Tier
+from lockflight.api.common import Tier
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.routes import RouteKind
 from lockflight.policy.calendar.boarding import TrainAssignment, UnknownTrain, assign_train, calendar_key
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import Trains, trains
-from lockflight.policy.changes.hotfix import hotfix_status, shorter_path
+from lockflight.policy.changes.replacement import replaced_by, with_place
+from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
@@ -35,19 +37,18 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
     try:
         return _evaluate(inputs, calendar, now)
-    except InvalidTime as problem:
-        return waiting(reasons.CALENDAR_INVALID, f"calendar {calendar_key(calendar)}: {problem}")
-    except UnknownTrain as problem:
-        return waiting(reasons.TRAIN_UNKNOWN, f"release {inputs.release.metadata.name} {problem}")
+    except InvalidTime as error:
+        return waiting(reasons.CALENDAR_INVALID, f"calendar {calendar_key(calendar)}: {error}")
+    except UnknownTrain as error:
+        return waiting(reasons.TRAIN_UNKNOWN, f"release {inputs.release.metadata.name} {error}")
 
 
 def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Verdict:
-    schedule = trains(calendar)
-    if shorter_path(inputs.snapshot, now) is not None:
-        status = hotfix_status(inputs.snapshot, now)
-        reason, until = (status.reason, status.until) if status is not None else ("", None)
-        return passed(f"calendar {calendar_key(calendar)} exempts hotfixes from trains: {reason}", retry_at=until)
-    too_early = _lead_time(inputs, calendar, schedule, now)
+    schedule, route = trains(calendar), route_of(inputs.snapshot, now)
+    if route.is_confirmed_hotfix and not route.needs_lead_time:
+        message = f"calendar {calendar_key(calendar)} exempts hotfixes from trains: {route.authority}"
+        return passed(message, retry_at=route.until)
+    too_early = _lead_time(inputs, calendar, schedule, now) if route.needs_lead_time else None
     if inputs.snapshot.change is not None and inputs.snapshot.change.spec.activity is not None:
         return too_early or not_applicable("trains do not apply to activities")
     if inputs.removal:
@@ -56,7 +57,12 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Ve
         return too_early or not_applicable("trains apply only to tiers UAT and Production")
     if not schedule:
         return too_early or not_applicable(f"calendar {calendar_key(calendar)} has no release trains")
-    train = _standard_change(inputs) or _train(inputs, assign_train(inputs.release, calendar, now), schedule, now)
+    if not route.needs_train:
+        return too_early or not_applicable(f"{inputs.release.metadata.name} {route}")
+    if (replaced := _replaced(inputs, route)) is not None:
+        return replaced
+    assigned = assign_train(with_place(inputs.release, calendar, route.replaces, now), calendar, now)
+    train = _train(inputs, route, assigned, schedule, now)
     if too_early is None:
         return train
     if train.open:
@@ -65,19 +71,26 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Ve
     return waiting(train.reason, f"{train.message}; {too_early.message}", max(times))
 
 
-def _standard_change(inputs: GateInput) -> Verdict | None:
-    """Return a verdict if this is a standard change, which needs a change window instead of a train."""
-    change, control = inputs.snapshot.change, inputs.effective.spec.change_control
-    if change is None or change.spec.type is not ChangeType.STANDARD or control is None or control.standard is None:
+def _replaced(inputs: GateInput, route: Route) -> Verdict | None:
+    """Return a verdict if another release has taken this one's place on its train."""
+    kinds = (route.kind, route.request.kind if route.request is not None else None)
+    is_candidate = RouteKind.EMERGENCY not in kinds and not inputs.rollback
+    successor = replaced_by(inputs.snapshot, inputs.release) if is_candidate else None
+    if successor is None or successor.status.route is None:
         return None
-    return not_applicable(f"standard change {change.metadata.name} needs a change window instead of a train")
+    return waiting(
+        reasons.CANDIDATE_REPLACED,
+        f"{successor.metadata.name} {successor.status.route.message}; promote that release instead",
+    )
 
 
-def _train(inputs: GateInput, assigned: TrainAssignment, schedule: Trains, now: datetime) -> Verdict:
+def _train(inputs: GateInput, route: Route, assigned: TrainAssignment, schedule: Trains, now: datetime) -> Verdict:
     row, production = assigned.row, inputs.effective.spec.tier is Tier.PRODUCTION
     opens = row.production if production else row.candidate
     assignment = f"{inputs.release.metadata.name} is on train {row.name}"
-    if row.missed:
+    if route.replaces is not None:
+        assignment = f"{inputs.release.metadata.name} {route}"
+    elif row.missed:
         assignment = f"{inputs.release.metadata.name} missed train {row.missed[-1]} and takes the next one, {row.name}"
     elif assigned.late_for is not None:
         missed_train = assigned.late_for
@@ -91,9 +104,7 @@ def _train(inputs: GateInput, assigned: TrainAssignment, schedule: Trains, now: 
     if now >= opens:
         return passed(f"{assignment}, until {until}", retry_at=row.production_until)
     times = f"{local_and_utc(opens, schedule.zone)} until {until}"
-    status = hotfix_status(inputs.snapshot, now)
-    not_exempt = f" (not exempt as a hotfix: {status.reason})" if status is not None and not status.counts else ""
-    message = f"{assignment}: it may enter tier {inputs.effective.spec.tier} from {times}{not_exempt}"
+    message = f"{assignment}: it may enter tier {inputs.effective.spec.tier} from {times}{route.note}"
     return waiting(reasons.TRAIN_MISSED if row.missed else reasons.TRAIN_NOT_DUE, message, opens)
 
 

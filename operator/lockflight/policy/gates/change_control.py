@@ -20,6 +20,7 @@ from lockflight.policy.changes.change import current_uses, observed_approvals
 from lockflight.policy.changes.emergency import count_without_ratifiers, is_emergency, refuse_emergency
 from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
+from lockflight.policy.changes.route import replacement_approvals
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
@@ -259,7 +260,11 @@ def _count_approvals(
     already_used = environment in used_environments(change)
     risk = effective_risk(change, {} if already_used else {environment: target_risk(inputs).level})
     normal = merge_role_counts(
-        [normal_change_approvals(rule, risk), hotfix_approvals(change, [inputs.snapshot.calendar])]
+        [
+            normal_change_approvals(rule, risk),
+            hotfix_approvals(change, [inputs.snapshot.calendar]),
+            replacement_approvals(change, [inputs.effective]),
+        ]
     )
     ballot = change_approvals_for_target(
         inputs.snapshot,

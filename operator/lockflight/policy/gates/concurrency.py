@@ -5,9 +5,11 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState
 from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
 from lockflight.policy.changes.emergency import is_emergency
-from lockflight.policy.changes.hotfix import counts_as_hotfix
+from lockflight.policy.changes.route import Route, route_of
+from lockflight.policy.changes.two_lines import protected_test
 from lockflight.policy.environments.pause import next_cluster_starts_at, watch_before_next_cluster
 from lockflight.policy.environments.queue import promotion_ahead
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
@@ -53,17 +55,9 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"promotion {later.metadata.name} has changed {inputs.effective.name} since this one began there, so "
             f"this one does not continue in {inputs.environment.cluster}",
         )
-    pause = _pause(inputs, now)
-    if pause is not None:
-        return pause
-    earlier = promotion_ahead(s, urgent=_is_urgent(s, now))
-    if earlier is not None:
-        return waiting(
-            reasons.QUEUED_BEHIND_PROMOTION,
-            f"promotion {earlier.metadata.name} ({earlier.spec.release_ref.name}) goes first, because it is scheduled "
-            f"earlier or is older: wait, or lockflight -n {s.stack} abort {earlier.metadata.name}",
-            now + RECHECK_INTERVAL,
-        )
+    waits = _pause(inputs, now) or _queued(s, now)
+    if waits is not None:
+        return waits
     lock = _foreign_lock(s)
     if lock is not None:
         return waiting(
@@ -72,6 +66,24 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             now + RECHECK_INTERVAL,
         )
     return passed("nothing else is being deployed here")
+
+
+def _queued(s: Snapshot, now: datetime) -> Verdict | None:
+    """Return a verdict if another promotion goes first."""
+    route = route_of(s, now)
+    is_fix = route.kind in (RouteKind.EMERGENCY, RouteKind.HOTFIX) and s.enables(route.kind)
+    if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=is_fix)) is not None:
+        cause = "it is scheduled earlier or is older"
+    elif (earlier := protected_test(s, route, now)) is not None:
+        cause = "it is still being tested here, and is due in production earlier"
+    else:
+        return None
+    return waiting(
+        reasons.QUEUED_BEHIND_PROMOTION,
+        f"promotion {earlier.metadata.name} ({earlier.spec.release_ref.name}) goes first, because {cause}: wait, or "
+        f"lockflight -n {s.stack} abort {earlier.metadata.name}",
+        now + RECHECK_INTERVAL,
+    )
 
 
 def _bad_watch(inputs: GateInput) -> Verdict | None:
@@ -105,13 +117,13 @@ def _pause(inputs: GateInput, now: datetime) -> Verdict | None:
     return None
 
 
-def _is_urgent(s: Snapshot, now: datetime) -> bool:
+def _is_urgent(s: Snapshot, route: Route) -> bool:
     """Whether it may go ahead of a promotion that pauses between two clusters: what that one brought may be the
     problem."""
     # Only where a change is required does the promotion wait until the emergency is approved.
     is_controlled = s.effective is not None and s.effective.spec.change_control is not None
     emergency = is_controlled and s.change is not None and is_emergency(s.change)
-    return s.promotion.spec.action is not Action.DEPLOY or emergency or counts_as_hotfix(s, now)
+    return s.promotion.spec.action is not Action.DEPLOY or emergency or route.is_confirmed_hotfix
 
 
 def _later_deployment(s: Snapshot) -> Promotion | None:

@@ -6,7 +6,8 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Outcome
-from lockflight.policy.changes.hotfix import HotfixStatus, hotfix_status, shorter_path
+from lockflight.api.release import ReleaseType
+from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
@@ -35,15 +36,15 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 
 def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
     required = upstream_path(inputs, now)
-    hotfix = hotfix_status(inputs.snapshot, now)
-    shortcut = shorter_path(inputs.snapshot, now)
-    skipped = ""
-    if hotfix is not None and required.skipped:
-        skipped = f"; skipped {', '.join(required.skipped)} as a hotfix: {hotfix.reason}"
-    until = hotfix.until if hotfix is not None and shortcut is not None else None
+    route = route_of(inputs.snapshot, now)
+    shortcut, skipped = route.shorter_path, ""
+    if required.skipped:
+        cause = f"as a hotfix: {route.authority}" if shortcut is not None else "because it already runs here"
+        skipped = f"; skipped {', '.join(required.skipped)} {cause}"
+    until = route.until if shortcut is not None else None
     if not required.names:
         return passed(f"{inputs.effective.name} has no upstream environment{skipped}", reasons.NO_UPSTREAM, until)
-    if hotfix is None:
+    if inputs.release.spec.type is not ReleaseType.HOTFIX or required.is_proven_here:
         verdicts = {upstream: check_environment(inputs, upstream) for upstream in required.names}
     else:
         # A hotfix may have skipped tiers on its way here. It may do so only while an approved change confirms it.
@@ -53,16 +54,18 @@ def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
     has_passed_all = len(passed_names) == len(verdicts)
     if has_passed_all or (required.any_of_them and passed_names):
         return passed(f"{inputs.release.metadata.name} passed {', '.join(passed_names)}{skipped}", retry_at=until)
-    return _not_passed(verdicts.values(), hotfix, one_is_enough=required.any_of_them)
+    return _not_passed(
+        verdicts.values(),
+        route.note if inputs.release.spec.type is ReleaseType.HOTFIX else "",
+        one_is_enough=required.any_of_them,
+    )
 
 
-def _not_passed(verdicts: Collection[Verdict], hotfix: HotfixStatus | None, *, one_is_enough: bool) -> Verdict:
+def _not_passed(verdicts: Collection[Verdict], note: str, *, one_is_enough: bool) -> Verdict:
     """Denied if no way through the upstream environments is left."""
     closed = [verdict for verdict in verdicts if not verdict.open]
     final = [verdict for verdict in closed if verdict.outcome is Outcome.DENIED]
-    message = "; ".join(verdict.message for verdict in closed)
-    if hotfix is not None and not hotfix.counts:
-        message += f" (not exempt as a hotfix: {hotfix.reason})"
+    message = "; ".join(verdict.message for verdict in closed) + note
     if final and (not one_is_enough or len(final) == len(verdicts)):
         return denied(final[0].reason, message)
     return waiting(next(verdict for verdict in closed if verdict not in final).reason, message)

@@ -1,13 +1,19 @@
 """Gate Requires: the other applications that the release needs run here, and it does not break any of them."""
 
+from collections.abc import Iterator
 from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.api.routes import RouteKind
+from lockflight.policy.changes.route import route_of
+from lockflight.policy.changes.two_lines import displaced_release, right_to_displace
 from lockflight.policy.environments.related_applications import required_version
 from lockflight.policy.snapshot import GateInput, RelatedApplication, needs_release_and_environment
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.terms.versions import in_version_range
+
+_MISMATCHES = (reasons.REQUIREMENT_NOT_MET, reasons.BREAKS_DEPENDENT)
 
 
 @needs_release_and_environment
@@ -36,9 +42,35 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         if warning := "; ".join(verdict.message for verdict in problems):
             return passed(warning, reasons.REQUIREMENT_IGNORED)
         return passed("the required applications run here", reasons.PASSED)
+    if problems and _is_on_the_older_line(inputs, now):
+        problems = [each for each in problems if each.reason not in _MISMATCHES]
+        if not problems:
+            return passed("; ".join(_mismatches(inputs)), reasons.REQUIREMENT_IGNORED)
     if problems:
         return next((v for v in problems if v.reason != reasons.CANNOT_EVALUATE), problems[0])
     return _untested_combination(inputs) or passed(_describe_met_requirements(inputs))
+
+
+def _is_on_the_older_line(inputs: GateInput, now: datetime) -> bool:
+    """Whether the other applications in this test environment may be ahead of those that it will meet in production."""
+    s, route = inputs.snapshot, route_of(inputs.snapshot, now)
+    if not s.enables(route.kind) or right_to_displace(s, route, now) is None:
+        return False
+    return route.kind is not RouteKind.TRAIN or displaced_release(s) is not None
+
+
+def _mismatches(inputs: GateInput) -> Iterator[str]:
+    """The requirements between this release and its neighbors that do not hold, without advice."""
+    for neighbor in inputs.snapshot.related_applications.values():
+        deploying = (release for name, release in neighbor.pending_releases if name == neighbor.executing_promotion)
+        for other in filter(None, (neighbor.release, *deploying)):
+            for requiring, required in ((inputs.release, other), (other, inputs.release)):
+                allowed = required_version(requiring, required.spec.application)
+                if allowed is not None and not in_version_range(required.spec.version, allowed):
+                    yield (
+                        f"{requiring.metadata.name} requires {required.spec.application} {allowed}, but runs beside "
+                        f"{required.spec.version} in {inputs.effective.name}"
+                    )
 
 
 def _describe_met_requirements(inputs: GateInput) -> str:

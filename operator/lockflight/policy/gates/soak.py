@@ -27,6 +27,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     upstream = upstream_path(inputs, now)
     if not required or not upstream.names:
         return not_applicable("this environment requires no soak time")
+    if upstream.is_proven_here and upstream.skipped:
+        return not_applicable("the release already runs here")
     passages = passed_environments(inputs, upstream)
     verdicts = {name: _soaked_and_healthy(inputs, name, passages, required, now) for name in upstream.names}
     closed = [verdict for verdict in verdicts.values() if not verdict.open]

@@ -5,7 +5,10 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.release import ReleaseType
-from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin, hotfix_status, wrong_base
+from lockflight.policy.changes.base_release import is_behind_production
+from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin, wrong_base
+from lockflight.policy.changes.route import route_of
+from lockflight.policy.changes.two_lines import later_migrations, right_to_displace
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import create_release_command
@@ -28,22 +31,44 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if wrong_base is not None:
         return wrong_base
     if highest is not None and version_order(inputs.release.spec.version) < version_order(highest):
-        if (hotfix := _hotfix_under_test(inputs, highest, now)) is not None:
-            return hotfix
+        if (verdict := _displaces(inputs, highest, now)) is not None:
+            return verdict
         if highest in running:
             return _downgrade(inputs, highest)
         return _crosses_irreversible(inputs, highest, is_certain=irreversible[highest])
     if not running:
         return passed("Lockflight has not deployed this application here yet")
-    return _missing_hotfix(inputs) or passed(f"{max(running, key=version_order)} runs here")
+    return _missing_hotfix(inputs) or _passed(inputs, f"{max(running, key=version_order)} runs here")
+
+
+def _passed(inputs: GateInput, message: str, until: datetime | None = None) -> Verdict:
+    """An open gate, with a warning if older code is tested on what a higher version has migrated."""
+    migrated = later_migrations(inputs.snapshot)
+    if not migrated:
+        return passed(message, retry_at=until)
+    warning = (
+        f"{inputs.effective.name} has had {', '.join(migrated)}, which cannot be rolled back (reversible: false), so "
+        f"{inputs.release.spec.version} is tested on data that production may not have"
+    )
+    return passed(f"{warning}; {message}", reasons.MIGRATION_IGNORED, until)
 
 
 def _downgrade(inputs: GateInput, highest: str) -> Verdict:
+    s, release, environment = inputs.snapshot, inputs.release, inputs.effective.name
+    if any(each.verified_at is not None for each in TargetHistory.of(s).passages(release)):
+        advice = (
+            f"to go back, run lockflight -n {s.stack} promote {release.metadata.name} --env {environment} --rollback"
+        )
+    elif inputs.effective.spec.tier is Tier.PRODUCTION or is_behind_production(s, release):
+        advice = "create a release with a higher version"
+    else:
+        advice = (
+            "create a release with a higher version. To test a fix instead, first raise its change for production, "
+            "as a standard change, a replacement, or a hotfix that was built with --hotfix-of (docs/routes.md)"
+        )
     return denied(
         reasons.DOWNGRADE,
-        f"version {inputs.release.spec.version} is lower than {highest}, which runs in {inputs.effective.name}: "
-        f"to go back, run lockflight -n {inputs.snapshot.stack} promote {inputs.release.metadata.name} --env "
-        f"{inputs.effective.name} --rollback",
+        f"version {release.spec.version} is lower than {highest}, which runs in {environment}: {advice}",
     )
 
 
@@ -61,17 +86,21 @@ def _crosses_irreversible(inputs: GateInput, started: str, *, is_certain: bool) 
     )
 
 
-def _hotfix_under_test(inputs: GateInput, highest: str, now: datetime) -> Verdict | None:
-    """Below production, a hotfix may replace a higher version while it is tested. None for any other release."""
-    status = hotfix_status(inputs.snapshot, now) if inputs.effective.spec.tier is not Tier.PRODUCTION else None
-    if status is None:
+def _displaces(inputs: GateInput, highest: str, now: datetime) -> Verdict | None:
+    """Return a verdict if the release has, or has asked for, a route on which it may displace a higher version."""
+    if inputs.effective.spec.tier is Tier.PRODUCTION:
         return None
-    if status.counts:
-        return passed(f"a hotfix may replace {highest}, which runs here: {status.reason}", retry_at=status.until)
-    return waiting(
-        reasons.NOT_A_HOTFIX,
-        f"only a confirmed hotfix may replace {highest}, the higher version that runs here: {status.reason}",
-    )
+    route = route_of(inputs.snapshot, now)
+    if (right := right_to_displace(inputs.snapshot, route, now)) is not None:
+        return _passed(inputs, f"it may replace {highest}, which runs here, because {right}", route.until)
+    if (request := route.request) is None:
+        return None
+    if inputs.release.spec.type is ReleaseType.HOTFIX:
+        reason, who = reasons.NOT_A_HOTFIX, "a confirmed hotfix"
+    else:
+        reason, who = reasons.ROUTE_NOT_PERMITTED, "a release with an approved route"
+    message = f"only {who} may replace {highest}, the higher version that runs here: {request.problem}"
+    return waiting(reason, message, waiting_for=request.waiting_for)
 
 
 def _wrong_base(inputs: GateInput) -> Verdict | None:

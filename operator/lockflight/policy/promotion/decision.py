@@ -100,6 +100,9 @@ def decide(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Deci
     if newer is not None:
         message = f"promotion {newer.metadata.name} replaces it with the higher version {newer.spec.release_ref.name}"
         return Finish(Phase.SUPERSEDED, reasons.SUPERSEDED, message)
+    replaced = next((v.verdict for v in verdicts if v.verdict.reason == reasons.CANDIDATE_REPLACED), None)
+    if replaced is not None:
+        return Finish(Phase.SUPERSEDED, reasons.SUPERSEDED, replaced.message)
     evaluated = {v.gate for v in verdicts}
     not_evaluated = [
         NamedVerdict(gate, Verdict(Outcome.WAITING, reasons.CANNOT_EVALUATE, "this gate has not been evaluated"))

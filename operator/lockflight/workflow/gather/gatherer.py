@@ -63,9 +63,9 @@ from lockflight.workflow.gather.snapshot import (
     cached_objects,
     candidate_changes,
     helm_releases_of_others,
-    hotfix_changes_of,
     in_cluster,
     releases_in_production,
+    route_changes_of,
 )
 from lockflight.workflow.gather.tool_settings import judge_before_start
 from lockflight.workflow.gather.tools import find_tool_problem
@@ -221,7 +221,7 @@ async def _read_objects(deps: Deps, promotion: Promotion) -> Objects:
         delegations=delegations,
         freezes=_freezes_as_cached(deps, stack, (*root_freezes, *freezes)),
     )
-    objects = replace(objects, hotfix_changes=await _read_hotfix_changes(deps, objects))
+    objects = replace(objects, hotfix_changes=await _read_route_changes(deps, objects))
     environment = next((e for e in objects.environments if e.metadata.name == current.spec.environment_ref.name), None)
     if environment is not None:
         effective = apply_baseline(deps, environment, objects.baselines, objects.environments)
@@ -265,14 +265,14 @@ def _promotions_with_sign_offs(deps: Deps, promotion: Promotion) -> Iterator[str
             yield other.metadata.name
 
 
-async def _read_hotfix_changes(deps: Deps, objects: Objects) -> tuple[ChangeRequest, ...]:
-    """The changes of a hotfix release, read from the API server unless they already were. Raises PortError."""
+async def _read_route_changes(deps: Deps, objects: Objects) -> tuple[ChangeRequest, ...]:
+    """The changes that ask for a route, read from the API server unless they already were. Raises PortError."""
     read = {change.metadata.name: change for change in objects.changes}
-    hotfix_changes = [change.metadata for change in hotfix_changes_of(deps, objects.release)]
-    unread = [meta for meta in hotfix_changes if meta.name not in read]
+    route_changes = [change.metadata for change in route_changes_of(deps, objects.release)]
+    unread = [meta for meta in route_changes if meta.name not in read]
     get = deps.shared_reads.of(deps.hub.get)
     read_changes = await asyncio.gather(*(get("ChangeRequest", m.namespace, m.name) for m in unread))
-    changes = [*(read[meta.name] for meta in hotfix_changes if meta.name in read), *read_changes]
+    changes = [*(read[meta.name] for meta in route_changes if meta.name in read), *read_changes]
     return tuple(change for change in changes if isinstance(change, ChangeRequest))
 
 

@@ -23,9 +23,17 @@ from lockflight.policy.audit.chain import RULE_KINDS
 from lockflight.policy.changes import bulk
 from lockflight.policy.changes.emergency import has_debts_for, is_emergency
 from lockflight.policy.changes.risk import rollback_rehearsals
+from lockflight.policy.changes.route import requested_route
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.waves import promotions_in
-from lockflight.policy.snapshot import ApplicationReleases, EffectiveEnvironment, Signing, Snapshot, TargetPromotions
+from lockflight.policy.snapshot import (
+    ApplicationReleases,
+    Destination,
+    EffectiveEnvironment,
+    Signing,
+    Snapshot,
+    TargetPromotions,
+)
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.upstream import may_have_withdrawn_results
@@ -65,7 +73,7 @@ def cached_objects(context: ReadContext, promotion: Promotion) -> Objects:
     return Objects(
         promotion=promotion,
         release=release,
-        hotfix_changes=hotfix_changes_of(context, release),
+        hotfix_changes=route_changes_of(context, release),
         environments=tuple(store.list(Environment, stack)),
         baselines=tuple(store.list(Environment, root)),
         changes=candidate_changes(context, promotion),
@@ -158,9 +166,12 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
     snapshot = replace(snapshot, calendar=calendar, change_system=system, metrics_delay=delay)
     if artifact_rules(effective):
         snapshot = replace(snapshot, signing=signing_of(context, objects.environments))
-    # Emergencies and hotfixes can skip environments, and results can be withdrawn: then all upstream ones matter.
-    all_upstream = any(is_emergency(change) for change in objects.changes) or (
-        release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release))
+    snapshot = replace(snapshot, destinations=tuple(_destinations(context, objects, effective)))
+    # Some routes skip environments, and results can be withdrawn: then all upstream ones matter.
+    all_upstream = (
+        bool(snapshot.destinations)
+        or any(is_emergency(change) for change in objects.changes)
+        or (release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release)))
     )
     upstream = _upstream_environments(context, objects, effective, all_upstream=all_upstream)
     rehearsed: tuple[str, ...] = ()
@@ -300,17 +311,34 @@ def _refused_at(change: ChangeRequest, promotion: Promotion) -> datetime | None:
     return approved.last_transition_time if created is None or approved.last_transition_time >= created else None
 
 
+def route_changes_of(context: ReadContext, release: Release | None) -> tuple[ChangeRequest, ...]:
+    """The open changes that ask for a route for the release."""
+    if release is None:
+        return ()
+    meta = release.metadata
+    changes = context.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, meta.namespace, meta.name)
+    still_open = (each for each in changes if not (each.status.phase is not None and each.status.phase.ended))
+    return tuple(each for each in still_open if requested_route(each, release) is not None)
+
+
 def hotfix_changes_of(context: ReadContext, release: Release | None) -> tuple[ChangeRequest, ...]:
     """The open changes of a hotfix release; empty for other releases."""
-    if release is None or release.spec.type is not ReleaseType.HOTFIX:
-        return ()
-    return tuple(
-        change
-        for change in context.store.by_index(
-            ChangeRequest, Index.CHANGES_OF_RELEASE, release.metadata.namespace, release.metadata.name
-        )
-        if not (change.status.phase is not None and change.status.phase.ended)
-    )
+    return route_changes_of(context, release) if release is not None and release.spec.type is ReleaseType.HOTFIX else ()
+
+
+def _destinations(context: ReadContext, objects: Objects, start: EffectiveEnvironment) -> Iterator[Destination]:
+    """The environments with routes to which ``start`` leads. One in tier Production follows only its own."""
+    for environment in (each for each in objects.environments if each.spec.tier is Tier.PRODUCTION):
+        effective = apply_baseline(context, environment, objects.baselines, objects.environments)
+        if effective.spec.routes is None:
+            continue
+        if start.spec.tier is Tier.PRODUCTION:
+            leads_there = start.name == effective.name
+        else:
+            leads_there = start.name in _upstream_environments(context, objects, effective, all_upstream=True)
+        if leads_there:
+            calendar = calendar_of(context, environment.metadata.namespace, effective)
+            yield Destination(effective=effective, routes=effective.spec.routes, calendar=calendar)
 
 
 def _upstream_environments(

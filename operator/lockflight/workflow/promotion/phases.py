@@ -1,5 +1,6 @@
 """Enter and end the phases of a promotion, build its status, and find out whether people revoked its permission."""
 
+from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ from lockflight.policy.analysis.watch import is_watching
 from lockflight.policy.approvals.external import cancel_verifications
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.override import aborting_freeze
+from lockflight.policy.changes.two_lines import route_of_promotion
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import next_revision, rollback_revisions
 from lockflight.policy.environments.waves import end_waves
@@ -169,9 +171,13 @@ def progress_conditions(  # noqa: PLR0913
 
 
 def status_with_gates(
-    status: PromotionStatus, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...]
+    status: PromotionStatus, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime | None = None
 ) -> PromotionStatus:
-    """The status with the verdict of every gate and the plan."""
+    """The status with the verdict of every gate and the plan. With ``now``, also with the route."""
+    if now is not None:
+        # A label in Helm's storage may be no version. Gate Version is closed then, and says so.
+        with suppress(ValueError):
+            status = status.with_fields(route=route_of_promotion(snapshot, verdicts, now))
     gates = tuple(
         GateStatus(
             name=v.gate,

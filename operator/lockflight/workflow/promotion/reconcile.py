@@ -90,7 +90,7 @@ from lockflight.workflow.runtime.keys import key_of
 from lockflight.workflow.runtime.status import truncate, write_status
 
 log = structlog.get_logger()
-_WARNING_REASONS: Final = (reasons.NOT_TESTED_TOGETHER, reasons.REQUIREMENT_IGNORED)
+_WARNING_REASONS: Final = (reasons.NOT_TESTED_TOGETHER, reasons.REQUIREMENT_IGNORED, reasons.MIGRATION_IGNORED)
 _TRANSIENT_REASONS: Final = (
     reasons.CANNOT_EVALUATE,
     reasons.HELM_STORAGE_UNREADABLE,
@@ -242,7 +242,9 @@ async def _keep_waiting(
     generation = promotion.metadata.generation
     remember_snapshot(deps, snapshot)
     before = find(promotion.status.conditions, reasons.SUCCEEDED)
-    status = enter_phase(status_with_gates(promotion.status, snapshot, verdicts), decision.phase, now, decision.message)
+    status = enter_phase(
+        status_with_gates(promotion.status, snapshot, verdicts, now), decision.phase, now, decision.message
+    )
     status = status.with_fields(
         observed_generation=generation,
         conditions=progress_conditions(status, None, decision.reason, decision.message, generation=generation, now=now),
@@ -291,7 +293,7 @@ async def _end_without_deploying(
     deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...], decision: Finish
 ) -> None:
     promotion = snapshot.promotion
-    status = status_with_gates(promotion.status, snapshot, verdicts)
+    status = status_with_gates(promotion.status, snapshot, verdicts, deps.clock.now())
     # If something else was deployed since, this release no longer runs in the clusters that it reached.
     # After a failed watch period, the message says what follows.
     may_continue = decision.reason not in (reasons.OVERTAKEN, reasons.UNHEALTHY)
@@ -316,7 +318,7 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
     permit = authorization(snapshot, verdicts, now)
     if change is not None:
         try:
-            if snapshot.standard_change is not None:
+            if snapshot.standard_change is not None and not permit.back_out:
                 await rule_objects.record_use(deps, snapshot.standard_change, change, snapshot.promotion)
             passed_freezes = () if permit.back_out else overridden_freezes(snapshot, now)
             debts = _emergency_debts(snapshot, verdicts, now)
@@ -370,7 +372,10 @@ async def _write_intent(
     removes = promotion.spec.action is Action.REMOVE
     verb, reason = ("removing", reasons.REMOVING) if removes else ("applying", reasons.DEPLOYING)
     status = enter_phase(
-        status_with_gates(promotion.status, snapshot, verdicts), Phase.DEPLOYING, now, f"all gates are open; {verb}"
+        status_with_gates(promotion.status, snapshot, verdicts, now),
+        Phase.DEPLOYING,
+        now,
+        f"all gates are open; {verb}",
     )
     message = f"{verb} {promotion.spec.release_ref.name} {'from' if removes else 'to'} {plan.namespace}"
     generation = promotion.metadata.generation

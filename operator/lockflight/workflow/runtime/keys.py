@@ -346,6 +346,7 @@ def _release(release: Release) -> object:
         status.scans,
         status.environments,
         status.trains,
+        status.route,
         status.back_merge,
         status.source,
         (ready.status, ready.reason, ready.message) if ready else None,

@@ -1,0 +1,81 @@
+"""How a release relates to what production runs: whether it is based on that, is that, or is older."""
+
+from collections.abc import Iterable
+
+from lockflight.api.release import Release
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.plan import HelmStatus, short_digest
+from lockflight.policy.terms.versions import version_order
+
+
+def wrong_base(s: Snapshot) -> str | None:
+    """Return why the release is not based on what production runs; None if it is.
+
+    For a promotion to production, Helm's storage says what runs; otherwise, the status of the releases.
+    """
+    release = s.release
+    if release is None or release.spec.based_on is None:
+        return "spec.basedOn is missing"
+    name, base = release.spec.based_on.name, s.releases_by_name.get(release.spec.based_on.name)
+    if base is None or base.status.digest is None:
+        return f"spec.basedOn: release {name} of {release.spec.application} does not exist in {s.stack}"
+    if version_order(release.spec.version) <= version_order(base.spec.version):
+        return (
+            f"spec.version {release.spec.version} is not higher than {base.spec.version}, the version of spec.basedOn"
+        )
+    if s.effective is not None and s.effective.name in s.production_environments:
+        if s.plan is not None:
+            running = _what_runs_instead(s, base, release)
+            if running is None:
+                return None
+            return f"spec.basedOn is {name}, but {s.effective.name} runs {running}: base the hotfix on what runs there"
+        if s.promotion.status.execution is not None:
+            # The base was checked before the start. What runs now is already the result of this promotion.
+            return None
+    if not any(_runs_in_production(s, each) for each in (base, release)):
+        return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
+    return None
+
+
+def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | None:
+    """What Helm's storage shows in place of the base or the hotfix; None if it shows those."""
+    if _runs_in_another_cluster(s, (base, hotfix)):
+        return None
+    expected = {short_digest(each.status.digest) for each in (base, hotfix) if each.status.digest is not None}
+    deployed = [each for each in s.revisions if each.status is HelmStatus.DEPLOYED]
+    if not deployed:
+        return "nothing"
+    unexpected = sorted({each.version or "something else" for each in deployed if each.release_digest not in expected})
+    return ", ".join(unexpected).replace("_", "+") if unexpected else None
+
+
+def _runs_in_another_cluster(s: Snapshot, releases: Iterable[Release]) -> bool:
+    """Return whether one of these runs in any cluster of the environment. Until a promotion has reached all of them,
+    others run something else."""
+    if s.environment is None or not s.environment.clusters:
+        return False
+    verified = {row.digest for row in s.environment.status.targets if row.verified_at is not None}
+    return any(each.status.digest in verified for each in releases)
+
+
+def _runs_in_production(s: Snapshot, release: Release) -> bool:
+    return release.status.digest in s.running_in_clusters or any(
+        row.name in s.production_environments
+        and row.environment_uid == s.upstream_uids.get(row.name)
+        and row.digest == release.status.digest
+        and row.running_since is not None
+        for row in release.status.environments
+    )
+
+
+def is_behind_production(s: Snapshot, release: Release) -> bool:
+    """Return whether production runs a higher version."""
+    own = version_order(release.spec.version)
+    running = (each for each in s.releases_by_name.values() if _runs_in_production(s, each))
+    return any(version_order(each.spec.version) > own for each in running)
+
+
+def has_reached_production(s: Snapshot, release: Release) -> bool:
+    """Return whether the release was ever verified in production."""
+    passages = (each for each in release.status.environments if each.name in s.production_environments)
+    return any(each.verified_at is not None for each in passages)

@@ -1,0 +1,70 @@
+"""A release that takes the place of a train's candidate after the cut-off, and the candidate that it replaces."""
+
+from datetime import datetime
+
+from lockflight.api.release import Boarded, Release
+from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.routes import Replacement
+from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, board_late, calendar_key
+from lockflight.policy.calendar.times import InvalidTime
+from lockflight.policy.changes.base_release import has_reached_production
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.versions import version_order
+
+
+def why_it_cannot_replace(
+    s: Snapshot, release: Release, wanted: Replacement, calendar: ReleaseCalendar | None, now: datetime
+) -> str | None:
+    """Return why no approval can put the release on that train; None if one can."""
+    instead = "cancel the change, and raise an ordinary one"
+    if calendar is None or calendar.spec.sprint is None:
+        return f"production has no release trains: {instead}"
+    try:
+        place = board_late(calendar, wanted, now)
+    except InvalidTime as error:
+        return f"calendar {calendar_key(calendar)}: {error}"
+    if place is None or now >= place.production_until:
+        return f"train {wanted.train} has left, or does not exist: {instead}"
+    if any((each.name, each.replaces) == (wanted.train, wanted.release) for each in release.status.trains):
+        # The candidate was checked when it was replaced, and may have been deleted since.
+        return None
+    candidate = s.releases_by_name.get(wanted.release)
+    if candidate is None or version_order(candidate.spec.version) >= version_order(release.spec.version):
+        return f"{wanted.release} is no release of {release.spec.application} with a lower version: {instead}"
+    if has_reached_production(s, candidate):
+        return f"{wanted.release} has reached production, so it is no candidate anymore: {instead}"
+    train = current_train(candidate, calendar, now)
+    if train is None or train.name != wanted.train:
+        return f"{wanted.release} is not on train {wanted.train}: {instead}"
+    return None
+
+
+def current_train(release: Release, calendar: ReleaseCalendar | None, now: datetime) -> Boarded | None:
+    """Return the release's train according to its status; None without trains, or if gate Cadence reports a fault."""
+    if calendar is None or calendar.spec.sprint is None:
+        return None
+    try:
+        return assign_train(release, calendar, now).row
+    except (InvalidTime, UnknownTrain):
+        return None
+
+
+def with_place(release: Release, calendar: ReleaseCalendar, permitted: Replacement | None, now: datetime) -> Release:
+    """Return the release with the place that its route permits now, whatever its status says. Raises InvalidTime."""
+    place, key = board_late(calendar, permitted, now) if permitted else None, calendar_key(calendar)
+    stored = next((each for each in release.status.trains if each.calendar == key), None)
+    if place == stored or (place is None and stored is not None and stored.replaces is None):
+        return release
+    others = tuple(each for each in release.status.trains if each is not stored)
+    return release.with_fields(status=release.status.with_fields(trains=(*others, place) if place else others))
+
+
+def replaced_by(s: Snapshot, release: Release) -> Release | None:
+    """Return the release that has taken this one's place, or that of the same candidate with a higher version."""
+    place = {release.metadata.name, *(each.replaces for each in release.status.trains)}
+    own = version_order(release.spec.version)
+    for other in s.releases_by_name.values():
+        replaces = other.status.route.replaces if other.status.route is not None else None
+        if replaces is not None and replaces.release in place and version_order(other.spec.version) > own:
+            return other
+    return None

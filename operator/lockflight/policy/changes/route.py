@@ -1,0 +1,413 @@
+"""The route of a release to production: which one it takes, on whose authority, and what that exempts it from.
+
+Gates, the queue, forecasts, and advice all read this one answer. It is worked out anew at every evaluation, so a route
+ends with its authority. See docs/routes.md and ADR 0258.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.change_records import Bypass
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ChangeType, RoleCount, Tier, find
+from lockflight.api.promotion import Action, WaitingFor
+from lockflight.api.release import Release, ReleaseType
+from lockflight.api.releasecalendar import HotfixRule
+from lockflight.api.routes import MAX_ROUTE_TEXT, Replacement, RouteKind, RouteStatus
+from lockflight.policy.approvals.decisions import change_approvals_for_target
+from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
+from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, wrong_base
+from lockflight.policy.changes.replacement import why_it_cannot_replace
+from lockflight.policy.environments.queue import redeploys_current_release
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.settings import emergency_terms
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.snapshot import Destination, EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.digests import change_digest
+from lockflight.policy.terms.versions import version_order
+
+_NOUNS: Final = {
+    RouteKind.EMERGENCY: "an emergency",
+    RouteKind.HOTFIX: "a hotfix",
+    RouteKind.STANDARD: "a standard change",
+    RouteKind.VALUES: "new values",
+    RouteKind.ROLLBACK: "a rollback",
+    RouteKind.TRAIN: "a replacement",
+}
+"""What a release goes as. If several changes ask for a route, the first of these that is permitted counts."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RouteRequest:
+    """A route that was asked for, but does not hold."""
+
+    kind: RouteKind
+    problem: str
+    waiting_for: tuple[WaitingFor, ...] = ()
+    """Who has to approve, if nothing else is missing."""
+
+    def __str__(self) -> str:
+        """What a closed gate adds to its message."""
+        return f"not exempt as {_NOUNS[self.kind]}: {self.problem}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Route:
+    """A release's route, and what it means in the promotion's environment. The default is exempt from nothing."""
+
+    kind: RouteKind = RouteKind.TRAIN
+    authority: str = ""
+    change: str | None = None
+    until: datetime | None = None
+    """When the authority expires."""
+    needs_train: bool = True
+    needs_lead_time: bool = True
+    may_displace: bool = False
+    """Whether it may enter a test environment that runs any higher version."""
+    is_confirmed_hotfix: bool = False
+    """Whether it passes the freezes that exempt hotfixes."""
+    shorter_path: HotfixRule | None = None
+    """The rule whose tiers are the only ones that it has to pass."""
+    replaces: Replacement | None = None
+    runs_here: bool = False
+    """Whether the release has passed this environment and runs in it, so that only values can change."""
+    request: RouteRequest | None = None
+
+    def __str__(self) -> str:
+        """The route and its authority."""
+        if self.replaces is not None:
+            return f"replaces {self.replaces.release} on train {self.replaces.train}: {self.authority}"
+        if self.kind is RouteKind.TRAIN:
+            return f"takes the usual route{self.note}"
+        return f"goes as {_NOUNS[self.kind]}: {self.authority}"
+
+    @property
+    def note(self) -> str:
+        """Why a route that was asked for does not help, to be appended to a message."""
+        return f" ({self.request})" if self.request is not None else ""
+
+    def status(self) -> RouteStatus:
+        """The route as it is shown and recorded."""
+        return RouteStatus(
+            kind=self.kind,
+            message=str(self)[:MAX_ROUTE_TEXT],
+            change=self.change,
+            replaces=self.replaces,
+            requested=self.request.kind if self.request is not None else None,
+        )
+
+
+def route_of(s: Snapshot, now: datetime, *, for_gates: bool = True) -> Route:
+    """Return the route of the promotion's release.
+
+    ``for_gates`` leaves it to gates ChangeControl and StandardPattern to judge the promotion's own change, so that no
+    other gate repeats their objection. What people are shown before the start has to do without that.
+    """
+    if s.release is None or s.effective is None:
+        return Route()
+    answers = [
+        _answer(request, now, is_judged_elsewhere=for_gates and request.is_own)
+        for request in _requests(s, s.release, s.effective)
+    ]
+    permitted = next((each for each in answers if isinstance(each, Route)), None)
+    route = permitted or _without_change(s, s.release, [each for each in answers if isinstance(each, RouteRequest)])
+    # An emergency owes what it skips, and having been deployed must not settle that.
+    is_under_emergency = s.change is not None and is_emergency(s.change)
+    if s.enables(RouteKind.VALUES) and not is_under_emergency and _runs_here(s, s.release):
+        as_values = Route(kind=RouteKind.VALUES, authority=f"it already runs in {s.effective.name}")
+        return replace(permitted or as_values, runs_here=True, needs_train=False)
+    return route
+
+
+def requested_route(change: ChangeRequest, release: Release) -> RouteKind | None:
+    """Return the route that a change asks for; None for an ordinary normal change."""
+    spec = change.spec
+    if is_emergency(change):
+        return RouteKind.EMERGENCY
+    if spec.type is ChangeType.STANDARD:
+        return RouteKind.STANDARD
+    if spec.replaces is not None:
+        return RouteKind.TRAIN
+    if spec.hotfix is not None or release.spec.type is ReleaseType.HOTFIX:
+        return RouteKind.HOTFIX
+    return RouteKind.VALUES if release.spec.type is ReleaseType.CONFIG else None
+
+
+def replacement_approvals(change: ChangeRequest, environments: Iterable[EffectiveEnvironment]) -> tuple[RoleCount, ...]:
+    """Return the approvals that a change needs because its release replaces a candidate."""
+    rules = (each.spec.routes for each in environments if change.spec.replaces is not None)
+    return merge_role_counts(each.replacement_approvals or () for each in rules if each is not None)
+
+
+def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteRequest]) -> Route:
+    """The route if no change permits a special one."""
+    if s.enables(RouteKind.ROLLBACK) and _goes_back(s, release):
+        return Route(kind=RouteKind.ROLLBACK, authority="it returns to an earlier version", needs_train=False)
+    if not refused and release.spec.type is ReleaseType.HOTFIX:
+        problem = wrong_base(s) or f"no open change confirms that {release.metadata.name} is a hotfix"
+        return Route(request=RouteRequest(kind=RouteKind.HOTFIX, problem=problem))
+    return Route(request=next(iter(refused), None))
+
+
+def _goes_back(s: Snapshot, release: Release) -> bool:
+    """A change does not say that it is for a rollback, but gate Version lets nothing else go to a lower version."""
+    is_rollback = s.promotion.spec.action is Action.ROLLBACK
+    if not is_rollback and not (_is_production(s) and has_reached_production(s, release)):
+        return False
+    versions, own = TargetHistory.of(s).last_versions(), version_order(release.spec.version)
+    if not is_rollback:
+        return is_behind_production(s, release) and any(version_order(each) > own for each in versions)
+    return any(version_order(each) >= own for each in versions)
+
+
+def _runs_here(s: Snapshot, release: Release) -> bool:
+    passages = (each for each in TargetHistory.of(s).passages(release) if each.digest == release.status.digest)
+    is_shown = any(each.signed and each.running_since is not None for each in passages)
+    # Nothing starts without a plan, and with a plan, Helm's storage was read.
+    return is_shown and s.promotion.spec.action is Action.DEPLOY and (s.plan is None or redeploys_current_release(s))
+
+
+def _is_production(s: Snapshot) -> bool:
+    return s.effective is not None and s.effective.spec.tier is Tier.PRODUCTION
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Request:
+    """A change that asks for a route, seen from the promotion's environment."""
+
+    s: Snapshot
+    release: Release
+    effective: EffectiveEnvironment
+    change: ChangeRequest
+    kind: RouteKind
+    is_own: bool
+    """Whether the promotion runs under this change, so that gate ChangeControl judges it anyway."""
+    destination: Destination | None
+    """The environment of the change that enables this route."""
+
+    @property
+    def name(self) -> str:
+        return self.change.metadata.name
+
+    def permitted(self, authority: str) -> Route:
+        return Route(kind=self.kind, authority=authority, change=self.name, may_displace=self.destination is not None)
+
+    def refused(self, problem: str) -> RouteRequest:
+        return RouteRequest(kind=self.kind, problem=problem)
+
+    def not_enabled(self) -> RouteRequest:
+        setting = "replacementApprovals" if self.kind is RouteKind.TRAIN else f"{self.kind} in the list enabled"
+        return self.refused(
+            f"change {self.name} is not for a production environment with this route: the platform team sets "
+            f"{setting} in its spec.routes, or in that of its baseline (docs/routes.md)"
+        )
+
+
+def _requests(s: Snapshot, release: Release, effective: EffectiveEnvironment) -> list[_Request]:
+    """In production, only the promotion's own change counts. Before it, so do the changes for production."""
+    is_controlled = effective.spec.change_control is not None
+    own = (s.change,) if is_controlled and s.change is not None else ()
+    others = () if is_controlled and _is_production(s) else s.route_changes
+    requests = []
+    for change, is_own in (*((each, True) for each in own), *((each, False) for each in others)):
+        kind = requested_route(change, release)
+        destination = next(_enabling(s, change, kind), None)
+        if kind is not None and (is_own or destination is not None or not is_controlled):
+            requests.append(
+                _Request(
+                    s=s,
+                    release=release,
+                    effective=effective,
+                    change=change,
+                    kind=kind,
+                    is_own=is_own,
+                    destination=destination,
+                )
+            )
+    return sorted(requests, key=lambda request: list(_NOUNS).index(request.kind))
+
+
+def _enabling(s: Snapshot, change: ChangeRequest, kind: RouteKind | None) -> Iterator[Destination]:
+    for each in s.destinations:
+        is_enabled = bool(each.routes.replacement_approvals) if kind is RouteKind.TRAIN else kind in each.routes.enabled
+        if is_enabled and each.effective.name in change.spec.environments and not change.spec.removes:
+            yield each
+
+
+def _answer(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> Route | RouteRequest:
+    control = request.effective.spec.change_control
+    if is_judged_elsewhere and request.kind is RouteKind.STANDARD and control and control.standard is not None:
+        authority = f"standard change {request.name} needs a change window instead of a train"
+        return replace(request.permitted(authority), needs_train=False)
+    if (problem := _why_unusable(request)) is not None:
+        return request.refused(problem)
+    match request.kind:
+        case RouteKind.EMERGENCY:
+            return _emergency(request, now)
+        case RouteKind.HOTFIX:
+            return _hotfix(request, now, is_judged_elsewhere=is_judged_elsewhere)
+        case RouteKind.TRAIN:
+            return _replacement(request, now)
+        case RouteKind.VALUES if is_judged_elsewhere and request.destination is not None:
+            return replace(request.permitted(f"change {request.name}"), needs_train=False)
+        case _:
+            return _between_trains(request)
+
+
+def _why_unusable(request: _Request) -> str | None:
+    change, name = request.change, request.name
+    spec, status = change.spec, change.status
+    ended = status.phase is not None and status.phase.ended and status.observed_generation == change.metadata.generation
+    if ended or spec.cancel is not None or spec.hold is not None or change.metadata.deletion_timestamp is not None:
+        return f"change {name} has ended or is on hold"
+    if spec.release != request.release.metadata.name:
+        return f"change {name} is for another release"
+    if change.metadata.creator is None or lacks_submission(change, request.s.rights.persons):
+        return f"no person has submitted change {name}: lockflight -n {change.metadata.namespace} change submit {name}"
+    needs_base = request.kind in (RouteKind.HOTFIX, RouteKind.VALUES) or request.release.spec.type is ReleaseType.HOTFIX
+    return wrong_base(request.s) if needs_base else None
+
+
+def _emergency(request: _Request, now: datetime) -> Route | RouteRequest:
+    """In its own environments, an emergency skips gates by ``bypass``, and owes them: see gates.bypass."""
+    is_hotfix = request.release.spec.type is ReleaseType.HOTFIX
+    if request.s.production_environments.isdisjoint(request.change.spec.environments):
+        return request.refused(f"emergency {request.name} is not for an environment of tier Production")
+    if request.destination is None and not (is_hotfix or request.is_own):
+        return request.not_enabled()
+    terms = emergency_terms((request.destination or request).effective.spec.change_control)
+    may_skip_train = request.destination is not None and terms is not None and Bypass.CADENCE in terms.bypass
+    needs_train = request.is_own or not may_skip_train
+    if request.is_own and terms is not None and _has_unseen_decision(request.change):
+        # Gate ChangeControl counts the approvals itself, so the promotion may start before the status shows them.
+        route = _approved_by(request, terms.approvals, "an emergency", now)
+    else:
+        route = _approved_by_status(request)
+    if isinstance(route, RouteRequest):
+        return _before_approval(request, route, needs_train=needs_train)
+    route = replace(route, needs_train=needs_train)
+    return _confirmed(request, route) if is_hotfix else route
+
+
+def _hotfix(request: _Request, now: datetime, *, is_judged_elsewhere: bool) -> Route | RouteRequest:
+    claim, rule = request.change.spec.hotfix, _hotfix_rule(request)
+    if claim is None:
+        return request.refused(f"change {request.name} does not confirm it: set its spec.hotfix.defect")
+    if request.destination is None and rule is None:
+        return request.refused(f"{request.effective.name} has no hotfix rules, and {request.not_enabled().problem}")
+    if request.destination is None and request.release.spec.type is not ReleaseType.HOTFIX:
+        return request.not_enabled()
+    if rule is not None:
+        route = _approved_by(request, rule.approvals, claim.defect, now)
+    elif is_judged_elsewhere:
+        route = request.permitted(f"change {request.name} ({claim.defect})")
+    else:
+        route = _approved_by_status(request)
+    if isinstance(route, RouteRequest):
+        return _before_approval(request, route, needs_train=rule is None)
+    return route if rule is None else _confirmed(request, route)
+
+
+def _hotfix_rule(request: _Request) -> HotfixRule | None:
+    calendars = (request.s.calendar, request.destination.calendar if request.destination else None)
+    return next((each.spec.hotfix for each in calendars if each is not None and each.spec.hotfix is not None), None)
+
+
+def _confirmed(request: _Request, route: Route) -> Route:
+    """The route with what the calendar grants a confirmed hotfix."""
+    route, rule = replace(route, is_confirmed_hotfix=True, may_displace=True), _hotfix_rule(request)
+    if rule is None or request.effective.spec.tier not in rule.tiers:
+        return route
+    # Only for this type does gate Order look at the whole path again after the confirmation has ended.
+    shorter_path = rule if request.release.spec.type is ReleaseType.HOTFIX else None
+    return replace(route, needs_train=False, needs_lead_time=False, shorter_path=shorter_path)
+
+
+def _replacement(request: _Request, now: datetime) -> Route | RouteRequest:
+    destination, wanted = request.destination, request.change.spec.replaces
+    if destination is None or wanted is None:
+        return request.not_enabled()
+    if problem := why_it_cannot_replace(request.s, request.release, wanted, destination.calendar, now):
+        return request.refused(problem)
+    route = _approved_by(request, destination.routes.replacement_approvals or (), "after the cut-off", now)
+    if isinstance(route, RouteRequest):
+        return _before_approval(request, route, needs_train=False)
+    return replace(route, replaces=wanted, needs_lead_time=False)
+
+
+def _between_trains(request: _Request) -> Route | RouteRequest:
+    """A standard change, or a normal one for a Config release of what production runs."""
+    if request.destination is None and not (request.is_own and request.kind is RouteKind.STANDARD):
+        return request.not_enabled()
+    route = _approved_by_status(request)
+    if isinstance(route, RouteRequest):
+        return _before_approval(request, route, needs_train=False)
+    return replace(route, needs_train=False)
+
+
+def _approved_by(request: _Request, needs: Sequence[RoleCount], what: str, now: datetime) -> Route | RouteRequest:
+    """Count the approvals that the route itself needs. Production may need more of them."""
+    s, change, name = request.s, request.change, request.name
+    plan = change.status.plan_digest if change.status.plan_digest == change_digest(change.status.plans) else None
+    under_its_rules = replace(s, effective=request.destination.effective) if request.destination else s
+    count = change_approvals_for_target(under_its_rules, change, needs, plan).count(s.rights, now)
+    if count.rejected_by:
+        return request.refused(f"change {name} was rejected by {count.rejected_by}")
+    if count.complete:
+        route = request.permitted(f"change {name} ({what}), approved by {', '.join(count.people)}")
+        return replace(route, until=count.until)
+    purpose = "replacement" if request.kind is RouteKind.TRAIN else request.kind.lower()
+    problem = f"change {name} lacks {purpose} approvals: it needs {count.missing}"
+    return _awaiting(request, problem, count.missing_counts())
+
+
+def _approved_by_status(request: _Request) -> Route | RouteRequest:
+    """Believe the change's own status: only its reconciliation compares the release with what production runs."""
+    change, status = request.change, request.change.status
+    subject = f"{'emergency' if is_emergency(change) else 'change'} {request.name}"
+    if _has_unseen_decision(change):
+        return _awaiting(
+            request, f"the latest decision on {subject} is still being processed", status.missing_approvals
+        )
+    approved = find(status.conditions, reasons.APPROVED)
+    if approved is None or approved.observed_generation != change.metadata.generation or _has_rejection(change):
+        return request.refused(f"{subject} is not approved")
+    if approved.status != "True":
+        return _awaiting(request, f"{subject} is not approved: {approved.message}", status.missing_approvals)
+    pattern = change.spec.standard_change_ref
+    return request.permitted(f"{subject} fits pattern {pattern.name}" if pattern else f"{subject} is approved")
+
+
+def _awaiting(request: _Request, problem: str, missing: Sequence[RoleCount] | None) -> Route | RouteRequest:
+    if missing and request.s.assumes_route:
+        return request.permitted(f"change {request.name}, once it is approved")
+    people = tuple(WaitingFor(who=each.role, what=f"approve {request.name}") for each in missing or ())
+    return replace(request.refused(problem), waiting_for=people)
+
+
+def _has_unseen_decision(change: ChangeRequest) -> bool:
+    return len(change.status.observed) != len(change.status.approvals)
+
+
+def _has_rejection(change: ChangeRequest) -> bool:
+    return any(entry.decision == "Rejected" for entry in change.status.approvals)
+
+
+def _before_approval(request: _Request, refusal: RouteRequest, *, needs_train: bool) -> Route | RouteRequest:
+    """What holds in a test environment while the change is not approved."""
+    destination = request.destination
+    if destination is None or _is_production(request.s) or _has_rejection(request.change):
+        return refusal
+    if destination.routes.test_before_approval:
+        route = request.permitted(f"change {request.name} is not approved yet, but may be tested first")
+        return replace(route, needs_train=needs_train, request=refusal)
+    uses_secrets = any(each.kind == "Secret" for each in destination.effective.spec.values_from)
+    if uses_secrets and request.change.status.plan_digest is None:
+        return request.refused(
+            f"{destination.effective.name} takes values from a Secret, so change {request.name} can be approved only "
+            "after the tests: the platform team sets spec.routes.testBeforeApproval (docs/routes.md)"
+        )
+    return refusal

@@ -1,0 +1,108 @@
+"""Two lines of versions share the test environments: who may displace a higher version, and who has to wait."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.common import Tier
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Boarded, Release
+from lockflight.api.routes import MAX_ROUTE_TEXT, MAX_WARNINGS, RouteKind, RouteStatus
+from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
+from lockflight.policy.changes.replacement import current_train, replaced_by
+from lockflight.policy.changes.route import Route, route_of
+from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.terms.verdicts import NamedVerdict
+from lockflight.policy.terms.versions import version_order
+
+_UNDER_TEST = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
+_WARNINGS = (reasons.MIGRATION_IGNORED, reasons.REQUIREMENT_IGNORED)
+
+
+def displaced_release(s: Snapshot) -> Release | None:
+    """Return the release with a higher version that a deployment to a test environment replaces."""
+    if s.release is None or not _deploys_for_test(s):
+        return None
+    history = TargetHistory.of(s)
+    in_place = (each for top in history.newest() for each in history.in_place(top.helm_release))
+    releases = [each for r in in_place for each in history.releases.by_labels.get((r.version, r.release_digest), ())]
+    return max(_higher_than(s.release, releases), key=lambda each: version_order(each.spec.version), default=None)
+
+
+def right_to_displace(s: Snapshot, route: Route, now: datetime) -> str | None:
+    """Return why the release may enter a test environment that runs a higher version; None if it may not."""
+    if s.release is None or not _deploys_for_test(s):
+        return None
+    if route.may_displace:
+        return f"it {route}"
+    displaced = displaced_release(s)
+    train = _earlier_train(s, s.release, displaced, now) if displaced is not None else None
+    return f"it is on the earlier train {train.name}" if train is not None else None
+
+
+def later_migrations(s: Snapshot) -> tuple[str, ...]:
+    """Return the higher versions that have left something in this environment that cannot be undone."""
+    if s.release is None or not _deploys_for_test(s):
+        return ()
+    history, own = TargetHistory.of(s), version_order(s.release.spec.version)
+    higher = _higher_than(s.release, s.releases_by_name.values())
+    earlier = {each.spec.version for each in higher if each.spec.irreversible() and any(history.passages(each))}
+    in_place = {version for version, certain in history.irreversible_versions().items() if certain}
+    return tuple(sorted((each for each in earlier | in_place if version_order(each) > own), key=version_order))
+
+
+def protected_test(s: Snapshot, route: Route, now: datetime) -> Promotion | None:
+    """Return a test in progress that this promotion must not cut short.
+
+    That is the test of an earlier train's release. An automatic promotion also waits for one on another route.
+    """
+    if s.release is None or route.kind is not RouteKind.TRAIN or not _deploys_for_test(s):
+        return None
+    is_automatic = s.promotion.metadata.creator is None
+    for peer in TargetPromotions.of(s.other_promotions).open:
+        other = s.releases_by_name.get(peer.spec.release_ref.name)
+        if other is None or peer.status.phase not in _UNDER_TEST or peer.spec.abort:
+            continue
+        kind = other.status.route.kind if other.status.route is not None else RouteKind.TRAIN
+        if kind is not RouteKind.TRAIN:
+            if is_automatic and s.enables(kind) and _is_on_its_way(s, other):
+                return peer
+        elif route.replaces is None and _earlier_train(s, other, s.release, now) is not None:
+            return peer
+    return None
+
+
+def route_of_promotion(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> RouteStatus | None:
+    """Return what the promotion's status says about its route; None if nothing is unusual."""
+    starts = all(each.verdict.open for each in verdicts)
+    route, displaced = route_of(s, now, for_gates=starts), displaced_release(s)
+    warnings = [each.verdict.message[:MAX_ROUTE_TEXT] for each in verdicts if each.verdict.reason in _WARNINGS]
+    status = route.status().with_fields(
+        displaces=displaced.metadata.name if displaced and right_to_displace(s, route, now) else None,
+        warnings=tuple(warnings[:MAX_WARNINGS]) if warnings and _deploys_for_test(s) else None,
+    )
+    return status if route != Route() or status.displaces or status.warnings else None
+
+
+def _earlier_train(s: Snapshot, release: Release, other: Release, now: datetime) -> Boarded | None:
+    """The train of ``release``, if that is a candidate that goes to production before ``other``."""
+    for destination in (each for each in s.destinations if RouteKind.TRAIN in each.routes.enabled):
+        own, later = (current_train(each, destination.calendar, now) for each in (release, other))
+        if own is not None and later is not None and own.production < later.production:
+            return own if _is_on_its_way(s, release) else None
+    return None
+
+
+def _is_on_its_way(s: Snapshot, release: Release) -> bool:
+    return not (has_reached_production(s, release) or is_behind_production(s, release) or replaced_by(s, release))
+
+
+def _higher_than(release: Release, others: Iterable[Release]) -> Iterator[Release]:
+    own = version_order(release.spec.version)
+    return (each for each in others if version_order(each.spec.version) > own)
+
+
+def _deploys_for_test(s: Snapshot) -> bool:
+    is_for_tests = s.effective is not None and s.effective.spec.tier is not Tier.PRODUCTION
+    return is_for_tests and s.promotion.spec.action is Action.DEPLOY
