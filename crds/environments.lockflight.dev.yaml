@@ -864,7 +864,7 @@ spec:
                     minItems: 1
                     type: array
                   branches:
-                    description: 'Branches that must contain the release. Empty: any branch.'
+                    description: 'Branches that must contain the release. * stands for any text. Empty: any branch.'
                     items:
                       maxLength: 256
                       minLength: 1
@@ -881,6 +881,15 @@ spec:
                     maxItems: 16
                     type: array
                     x-kubernetes-list-type: set
+                  fixBranches:
+                    description: In addition to branches, such as hotfix/*. In tiers UAT and Production, only for a hotfix,
+                      an emergency, a standard change, or the replacement of a candidate.
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    maxItems: 16
+                    type: array
                   images:
                     description: Rules for images in the rendered manifests.
                     properties:
@@ -1005,7 +1014,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   taggedOnly:
-                    description: 'true: only builds with a Git tag equal to the version.'
+                    description: 'true: only builds with a Git tag that names the version.'
                     type: boolean
                   trust:
                     description: Keys and identities whose signatures on evidence are accepted.

@@ -14,7 +14,7 @@ jwt:
       - expression: claims.event_name in ['push', 'release', 'workflow_dispatch']
         message: this event may not release
       # Protect these in GitHub.
-      - expression: claims.ref in ['refs/heads/main', 'refs/heads/develop'] || claims.ref.startsWith('refs/tags/v')
+      - expression: claims.ref in ['refs/heads/main', 'refs/heads/develop'] || claims.ref.matches('^refs/(tags/v|heads/(hotfix|release)/)')
         message: this branch or tag may not release
     claimMappings:
       username: {expression: "'service-account-github-' + claims.repository_id"}
@@ -39,7 +39,7 @@ jwt:
       url: https://vstoken.dev.azure.com/00000000-0000-0000-0000-000000000000
       audiences: ["api://AzureADTokenExchange"]
     claimValidationRules:
-      - expression: claims.rpo_ref in ['refs/heads/main', 'refs/heads/develop'] || claims.rpo_ref.startsWith('refs/tags/v')
+      - expression: claims.rpo_ref in ['refs/heads/main', 'refs/heads/develop'] || claims.rpo_ref.matches('^refs/(tags/v|heads/(hotfix|release)/)')
         message: this branch or tag may not release
     claimMappings:
       username: {expression: "'service-account-azure-' + claims.prj_id + '-' + claims.def_id"}

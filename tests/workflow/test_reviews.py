@@ -482,3 +482,47 @@ async def test_an_emergency_skips_no_known_violation(production: GitWorld) -> No
         await deploy(git, await git.release("1.3.0", git.repository.change()), is_emergency=True) == "HistoryDiverged"
     )
     assert await git.world.running("production") == {"app": "1.0.0"}
+
+
+# Patterns, and starting commits in plans
+
+
+async def test_the_server_confirms_a_branch_that_a_pattern_admits(git: GitWorld) -> None:
+    await git.world.edit("Environment", "integration", entry=git.entry(fixBranches=["release/*"]))
+    base = git.repository.branches["release/1.0"] = git.repository.branches["main"]
+    source = {"branch": "release/1.0"}
+    fix = await git.release("1.0.1", git.repository.change(base="release/1.0"), source=source)
+    assert await outcome(git, fix) == "Succeeded"
+    assert "NotOnBranch" in await outcome(git, await git.release("1.0.2", git.repository.change(), source=source))
+    # The next build of main lacks the fix, which is no force push.
+    assert await outcome(git, await git.release("1.1.0")) == "Succeeded"
+    assert recorded(git).since == base
+
+
+@pytest.mark.parametrize(
+    ("edited", "is_from_earlier_version", "stays"),
+    [("cards", False, True), ("payments", False, False), ("cards", True, False)],
+)
+async def test_a_plan_depends_only_on_the_starting_commit_of_its_application(
+    fake: FakeWorld, edited: str, *, is_from_earlier_version: bool, stays: bool
+) -> None:
+    git = GitWorld(fake)
+
+    def entry(commits: dict[str, str]) -> dict[str, Any]:
+        starts = [{"application": name, "commit": commit} for name, commit in commits.items()]
+        return git.entry(reviews={"startingCommits": starts})
+
+    commits = {"payments": git.repository.first, "loans": "a" * 40}
+    await fake.environment("production", PRODUCTION | {"entry": entry(commits)})
+    release = await git.release("1.0.0", git.repository.change())
+    await git.settle()
+    if is_from_earlier_version:
+        await fake.write_status("Release", release, {"ownStartingCommitOnly": None})
+    await fake.change("chg-1", release)
+    await git.settle()
+    before = (await fake.status("ChangeRequest", "chg-1"))["planDigest"]
+    await fake.restart()
+    assert (await fake.status("ChangeRequest", "chg-1"))["planDigest"] == before
+    await fake.edit("Environment", "production", entry=entry(commits | {edited: git.repository.branches["main"]}))
+    await git.settle()
+    assert ((await fake.status("ChangeRequest", "chg-1"))["planDigest"] == before) is stays

@@ -188,8 +188,8 @@ class Entry(Schema):
 
     branches: (
         Annotated[tuple[Annotated[str, Field(min_length=1, max_length=256)], ...], Field(max_length=16)] | None
-    ) = Field(None, description="Branches that must contain the release. Empty: any branch.")
-    tagged_only: bool | None = Field(None, description="true: only builds with a Git tag equal to the version.")
+    ) = Field(None, description="Branches that must contain the release. * stands for any text. Empty: any branch.")
+    tagged_only: bool | None = Field(None, description="true: only builds with a Git tag that names the version.")
     evidence: Annotated[tuple[Label, ...], Field(max_length=16, json_schema_extra=SET)] | None = Field(
         None, description="Required evidence types. Each needs the result Passed."
     )
@@ -218,6 +218,13 @@ class Entry(Schema):
         Annotated[tuple[RepositoryUrl, ...], Field(min_length=1, max_length=256, json_schema_extra=SET)] | None
     ) = Field(None, description="Repositories that releases may come from, such as https://github.com/bank/payments.")
     reviews: Reviews | None = None
+    fix_branches: (
+        Annotated[tuple[Annotated[str, Field(min_length=1, max_length=256)], ...], Field(max_length=16)] | None
+    ) = Field(
+        None,
+        description="In addition to branches, such as hotfix/*. In tiers UAT and Production, only for a hotfix, an "
+        "emergency, a standard change, or the replacement of a candidate.",
+    )
 
 
 class NormalChange(Schema):

@@ -141,6 +141,7 @@ UNHEALTHY_UPSTREAM = "UnhealthyUpstream"
 NOT_RUNNING_UPSTREAM = "NotRunningUpstream"
 
 BRANCH_NOT_ALLOWED = "BranchNotAllowed"
+BRANCH_ONLY_FOR_FIXES = "BranchOnlyForFixes"
 NOT_TAGGED = "NotTagged"
 REPOSITORY_NOT_ALLOWED = "RepositoryNotAllowed"
 REVISION_MISSING = "RevisionMissing"

@@ -640,6 +640,11 @@ class ReleaseStatus(Schema):
         description="The hold of an earlier release of this version. It applies until spec.hold is first edited: "
         "lockflight unhold ends it.",
     )
+    own_starting_commit_only: bool | None = Field(
+        None,
+        description="true: its plans do not depend on the starting commits of other applications. Absent if an older "
+        "operator wrote digest, so that its approvals stay.",
+    )
     legacy_evidence: int | None = Field(
         None,
         description="How many of the first entries of evidence replace a failure even without a reason, because the "

@@ -9,6 +9,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from itertools import zip_longest
 from typing import Final
 from urllib.parse import urlsplit, urlunsplit
 
@@ -20,6 +21,7 @@ from lockflight.cli.checkout import WITHOUT_GIT, Checkout, distinct
 from lockflight.cli.ci_run import CiRun, read_ci_run
 from lockflight.cli.commands import CliError
 from lockflight.policy.approvals.coverage import contained_releases, coverage
+from lockflight.policy.terms.git_refs import matches_branch, version_tags
 from lockflight.policy.terms.versions import parse_version, version_order, without_config
 
 MAX_AUTHORS: Final = 64
@@ -45,6 +47,8 @@ class Surroundings:
     """In addition to those in Git."""
     revision: str | None = None
     """What the release records instead of the ID of HEAD."""
+    fix_branches: Sequence[Collection[str]] = ()
+    """``entry.fixBranches`` of the same environments."""
 
     def existing(self, version: str, revision: str | None) -> ReleaseSpec | None:
         """The release that an earlier run has created from this commit."""
@@ -71,7 +75,10 @@ def read_source(
     if checkout.run("status", "--porcelain", "--untracked-files=no"):
         remarks.append(f"the working tree differs from {revision[:12]}: the build may contain uncommitted changes")
     run = read_ci_run(os.environ).for_commit(revision)
-    branch, tag = checkout.ask("symbolic-ref", "--quiet", "--short", "HEAD"), _tag(checkout, version, run)
+    branch, tag = (
+        checkout.ask("symbolic-ref", "--quiet", "--short", "HEAD"),
+        _tag(checkout, version_tags(known.application, version), run),
+    )
     existing = known.existing(version, known.revision or revision)
     if existing and existing.source:
         # Releases and branches have moved on since the first run, whose answer stands.
@@ -80,7 +87,7 @@ def read_source(
         branch, tag = branch or stored.branch, stored.tag or tag
     else:
         authors = _authors(checkout, _History(checkout, version, known), known.authors, remarks)
-        branch = branch or _branch(checkout, known.allowed_branches, run, remarks)
+        branch = branch or _branch(checkout, known, run, remarks)
     if branch is None:
         remarks.append("no branch found for this commit: give --branch if an environment requires it")
     url = checkout.ask("remote", "get-url", "origin")
@@ -125,18 +132,21 @@ def without_credentials(url: str) -> str:
     return urlunsplit((parts.scheme, host, parts.path, "", ""))
 
 
-def _tag(checkout: Checkout, version: str, run: CiRun) -> str | None:
+def _tag(checkout: Checkout, wanted: Sequence[str], run: CiRun) -> str | None:
     tags = [*checkout.run("tag", "--points-at", "HEAD").split(), run.tag]
-    return next((tag for tag in (f"v{version}", version) if tag in tags), None)
+    return next((tag for tag in wanted if tag in tags), None)
 
 
-def _branch(checkout: Checkout, allowed: Sequence[Collection[str]], run: CiRun, remarks: list[str]) -> str | None:
+def _branch(checkout: Checkout, known: Surroundings, run: CiRun, remarks: list[str]) -> str | None:
     """For a detached HEAD, as in CI: of the branches that contain it, the one that most environments accept."""
     default = checkout.ask("symbolic-ref", "--quiet", "refs/remotes/origin/HEAD") or ""
 
-    def rank(name: str) -> tuple[int, bool, bool, bool]:
+    def rank(name: str) -> tuple[int, int, bool, bool, bool]:
         is_default = default == f"refs/remotes/origin/{name}"
-        return sum(name in each for each in allowed), name == run.branch, name in _MAIN_BRANCHES, is_default
+        rules = zip_longest(known.allowed_branches, known.fix_branches, fillvalue=())
+        accepting = sum(matches_branch(name, (*usual, *fixes)) for usual, fixes in rules)
+        for_any_release = sum(matches_branch(name, each) for each in known.allowed_branches)
+        return accepting, for_any_release, name == run.branch, name in _MAIN_BRANCHES, is_default
 
     if run.branch is None and not checkout.branches():
         # A tag build may have fetched nothing but its tag.

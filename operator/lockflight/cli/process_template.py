@@ -185,12 +185,14 @@ def _baselines(company: Company) -> list[str]:
 
     board = f"[{{role: cab, count: {company.approvals}}}]"
     test_data = "data: {allowed: [Synthetic, Anonymized]}"
+    fixes = "fixBranches: [hotfix/*, release/*]"
     access = _access_of_administrators(company)
     integration = f"""\
 # Baselines: each team's environment of that tier inherits these rules, and can only be stricter.
 {head("integration")}
 spec:
   tier: Integration
+  entry: {{branches: [develop, main], {fixes}}}
   {test_data} ## never data from production
   exit:
     # After the deployment, CI runs: lockflight attest PROMOTION --step regression --role regression --result Passed
@@ -200,6 +202,7 @@ spec:
 {head("system-test")}
 spec:
   tier: SystemTest
+  entry: {{branches: [develop, main], {fixes}, taggedOnly: true}}
   calendarRef: {{name: releases}}
   {test_data}
   # Anybody else who may change the whole cluster stops all releases. lockflight doctor names them.
@@ -218,6 +221,8 @@ spec:
   {test_data}
   {access}
   entry:
+    branches: [main]
+    {fixes} ## for a hotfix, emergency, standard change, or late fix
     # After the load test in system-test, CI runs: lockflight attest RELEASE --type performance --junit REPORT
     evidence: [performance]
 """
@@ -232,6 +237,7 @@ spec:
   {access}
   entry:
     branches: [main]
+    {fixes}
     taggedOnly: true
     evidence: [performance] ## an emergency may owe it, but not fail it
   changeControl: ## nothing enters without a change of one of three types

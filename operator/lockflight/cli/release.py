@@ -334,8 +334,9 @@ def read_surroundings(app: App, application: str, based_on: str | None) -> Surro
         for namespace in dict.fromkeys((stack, app.root)):
             rules += list_all(app, Environment, namespace)
     effective = StackObjects(stack, app.root, rules, app.now()).effective_environments.values()
-    allowed = [each.spec.entry.branches or () for each in effective if each.spec.entry]
-    return Surroundings(application, based_on, releases, allowed)
+    entries = [each.spec.entry for each in effective if each.spec.entry and each.spec.entry.branches]
+    allowed, fixes = [each.branches or () for each in entries], [each.fix_branches or () for each in entries]
+    return Surroundings(application, based_on, releases, allowed, fix_branches=fixes)
 
 
 def source(

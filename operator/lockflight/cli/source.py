@@ -18,6 +18,7 @@ from lockflight.insight.doctor.survey import Finding, Level
 from lockflight.policy.source.approval import judge_merge
 from lockflight.policy.source.chain import History
 from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.terms.git_refs import is_pattern
 from lockflight.ports.errors import PortError
 
 _LOGIN_KEYS: Final = ("token", "appId", "privateKey", "ca.crt")
@@ -93,8 +94,12 @@ def check(
         msg = "REPOSITORY has to be a URL such as https://github.com/bank/payments"
         raise click.UsageError(msg)
     entry = _entry(repository, name, server_type, api_url)
+    named = [each for each in branches if not is_pattern(each)]
+    if branches and not named:
+        msg = "a Git server cannot be asked about a pattern: add --branch with the name of the revision's branch"
+        raise click.UsageError(msg)
     try:
-        refs = (*map(branch_ref, branches), *([tag_ref(tag)] if tag else ()))
+        refs = (*map(branch_ref, named), *([tag_ref(tag)] if tag else ()))
         request = SourceRequest(repository=name, revision=revision, refs=refs, since=(since,))
         rule = Reviews(count=count, exempt=tuple(exempt))
     except ValidationError as error:
@@ -157,9 +162,8 @@ def _judged(
             yield Finding("tag", Level.PROBLEM, f"{tag} does not exist, or does not point to {revision}")
     containing = [branch for branch in branches if branch_ref(branch) in reading.refs]
     if not containing:
-        yield Finding(
-            "branch", Level.PROBLEM, f"{revision} is not in {' or '.join(branches)}", "merge it, or use --branch"
-        )
+        asked = " or ".join(each for each in branches if not is_pattern(each))
+        yield Finding("branch", Level.PROBLEM, f"{revision} is not in {asked}", "merge it, or use --branch")
         return
     yield Finding("branch", Level.OK, f"{revision} is in {' and '.join(containing)}")
     chain = History(reading).chain(since)

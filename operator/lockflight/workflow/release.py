@@ -327,7 +327,7 @@ async def _resolve_charts(deps: Deps, release: Release) -> tuple[ReleaseStatus, 
     if problem is not None:
         return _not_ready(deps, release, status, problem)
     if status.digest is None:
-        status = status.with_fields(earlier_hold=await _earlier_hold(deps, release))
+        status = status.with_fields(earlier_hold=await _earlier_hold(deps, release), own_starting_commit_only=True)
     hold = release.with_fields(status=status).hold
     message = f"held: {hold.reason}" if hold else f"{len(resolved)} component(s) resolved"
     ready = condition(

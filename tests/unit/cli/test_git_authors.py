@@ -341,3 +341,14 @@ def test_a_tag_hides_no_work_item(project: Project) -> None:
     assert project.api.objects["Release", STACK, "payments-1.2.0"]["spec"]["scope"] == [
         {"id": "PAY-2", "title": "Limits"}
     ]
+
+
+@pytest.mark.parametrize(("other", "expected"), [("develop", "hotfix/1.1"), ("stable/1", "stable/1")])
+def test_a_branch_for_fixes_is_recorded_only_if_no_usual_one_gets_as_far(
+    project: Project, monkeypatch: pytest.MonkeyPatch, other: str, expected: str
+) -> None:
+    _run_in_gitlab(project, monkeypatch, "hotfix/1.1", other, CI_COMMIT_TAG="payments/v1.1.0")
+    for tier, branches in (("Integration", ["develop", "stable/*"]), ("UAT", ["stable/*"])):
+        project.api.put(environment(tier.lower(), tier, entry={"branches": branches, "fixBranches": ["hotfix/*"]}))
+    source = project.source("1.1.0")
+    assert (source["branch"], source["tag"]) == (expected, "payments/v1.1.0")

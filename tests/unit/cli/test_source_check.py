@@ -69,6 +69,7 @@ async def test_each_mistake_is_named(check, server, tmp_path):
     assert "lacks commit 111111111111" in problems(await check("--since", "1" * 40))[0]
     assert [level for level, _ in (await check())[1]] == ["ok", "ok", "warning"]
     for arguments, cause in (
+        (("--branch", "release/*"), "about a pattern"),
         (("--since", "HEAD~5"), "git rev-parse"),
         (("--api-url", f"ftp://{server.host}"), "has to be a URL"),
         (("--api-url", f"http://dana:{TOKEN}@{server.host}"), "without a login"),

@@ -1502,6 +1502,11 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
+              ownStartingCommitOnly:
+                description: 'true: its plans do not depend on the starting commits
+                  of other applications. Absent if an older operator wrote digest,
+                  so that its approvals stay.'
+                type: boolean
               passed:
                 description: Environments that the release has passed, as shown by
                   kubectl get.

@@ -149,6 +149,7 @@ def _summary(environment: Environment, m: Material) -> Facts:
         ("Minimum time in the previous environment", spec.soak),
         ("Tagged builds only", entry.tagged_only if entry else None),
         ("Branches", entry.branches if entry else None),
+        ("Branches for fixes", entry.fix_branches if entry else None),
         ("Repositories", entry.repositories if entry else None),
         ("Approvals of each pull request", str(entry.reviews.count or 1) if entry and entry.reviews else None),
         ("Required evidence", required_evidence(spec)),

@@ -215,6 +215,7 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.UPSTREAM_SIGN_OFF_REJECTED: "Rejected upstream",
         reasons.NEVER_VERIFIED_IN_ENVIRONMENT: "Never verified here",
         reasons.BRANCH_NOT_ALLOWED: "Wrong branch",
+        reasons.BRANCH_ONLY_FOR_FIXES: "Not confirmed as a fix",
         reasons.NOT_TAGGED: "Not tagged",
         reasons.REPOSITORY_NOT_ALLOWED: "Wrong repository",
         reasons.REVISION_MISSING: "Commit not named",

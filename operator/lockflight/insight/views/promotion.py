@@ -153,6 +153,7 @@ _BY_REASON = {
     reasons.SIGNATURES_NOT_READ: "wait: the operator is asking the registry",
     reasons.SIGNATURES_UNREADABLE: "correct what the message names; the operator asks again within five minutes",
     reasons.PROVENANCE_MISMATCH: f"build it from the release's commit, then {_ANOTHER_VERSION} --from-git",
+    reasons.BRANCH_ONLY_FOR_FIXES: "have its change approved as a fix: lockflight -n {stack} cab agenda",
     reasons.WINDOW_INVALID: "the platform team corrects the calendar: kubectl get lfcal -A",
 }
 

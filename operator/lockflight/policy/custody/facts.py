@@ -10,6 +10,7 @@ from lockflight.policy.approvals.evidence import counted_waivers, required_evide
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.source.origin import commit_of, origin_of
 from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.terms.git_refs import listed_branches
 from lockflight.policy.terms.rights import Rights
 
 NOT_READ: Final = (reasons.SIGNATURES_NOT_READ, reasons.SIGNATURES_UNREADABLE)
@@ -29,7 +30,7 @@ def custody_facts(release: Release, snapshot: Snapshot) -> dict[str, Any]:
     entry = snapshot.effective.spec.entry if snapshot.effective else None
     if entry is not None and entry.reviews is not None:
         rule = entry.reviews.with_fields(starting_commits=None)
-        facts["reviewRule"] = {**rule.dump(), "branches": list(entry.branches or ())}
+        facts["reviewRule"] = {**rule.dump(), "branches": list(listed_branches(entry))}
     counted = evidence_waivers(release, snapshot.effective.spec, snapshot.rights) if snapshot.effective else []
     facts["uncountedWaivers"] = [
         index

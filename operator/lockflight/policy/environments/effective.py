@@ -37,7 +37,12 @@ from lockflight.policy.environments.settings import (
     merge_emergency_control,
     merge_helm_rules,
 )
-from lockflight.policy.environments.source_rules import check_review_rules, merge_repositories, merge_reviews
+from lockflight.policy.environments.source_rules import (
+    check_branches,
+    check_review_rules,
+    merge_repositories,
+    merge_reviews,
+)
 from lockflight.policy.plans.values import merge_values
 from lockflight.policy.scans.judgment import merge_scan_rules
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -238,6 +243,7 @@ def _merge_entry(own: Entry | None, base: Entry | None, problems: _Problems) -> 
         trust=merge_trust(own.trust, base.trust, problems.refuse),
         waivable=own.waivable if own.waivable is not None else base.waivable,
         branches=own.branches if own.branches is not None else base.branches,
+        fix_branches=own.fix_branches if own.fix_branches is not None else base.fix_branches,
         tagged_only=bool(base.tagged_only or own.tagged_only),
         evidence=_merge_lists(base.evidence or (), own.evidence or ()),
         images=_merge_images(own.images, base.images, problems),
@@ -250,11 +256,7 @@ def _merge_entry(own: Entry | None, base: Entry | None, problems: _Problems) -> 
 
 
 def _refuse_laxer_entry(own: Entry, base: Entry, problems: _Problems) -> None:
-    if base.branches and own.branches is not None:
-        # An empty list allows every branch.
-        is_narrower = bool(own.branches) and set(own.branches) <= set(base.branches)
-        if not is_narrower:
-            problems.refuse("entry.branches", list(own.branches), f"a subset of {list(base.branches)}")
+    check_branches(own, base, problems.refuse)
     if base.tagged_only and own.tagged_only is False:
         problems.refuse("entry.taggedOnly", "false", "true")
     if base.require_window and own.require_window is False:

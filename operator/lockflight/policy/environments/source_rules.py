@@ -1,12 +1,25 @@
-"""``entry.repositories`` and ``entry.reviews``: a stack can only tighten those of its baseline."""
+"""Branches, ``entry.repositories``, and ``entry.reviews``: a stack can only tighten those of its baseline."""
 
 from collections.abc import Callable
 
 from lockflight.api.environment import Entry
 from lockflight.api.reviews import Reviews
 from lockflight.policy.terms.git_links import is_among_repositories
+from lockflight.policy.terms.git_refs import is_covered, listed_branches
 
 Refuse = Callable[[str, object, str], None]
+
+
+def check_branches(own: Entry, base: Entry, refuse: Refuse) -> None:
+    """An environment may admit no branch that its baseline does not, and those for fixes only for fixes."""
+    if not base.branches:
+        return
+    # An empty list allows every branch.
+    is_narrower = bool(own.branches) and all(is_covered(each, base.branches) for each in own.branches or ())
+    if own.branches is not None and not is_narrower:
+        refuse("entry.branches", list(own.branches), f"a subset of {list(base.branches)}")
+    if others := [each for each in own.fix_branches or () if not is_covered(each, listed_branches(base))]:
+        refuse("entry.fixBranches", others, f"a subset of {list(listed_branches(base))}")
 
 
 def merge_repositories(own: Entry, base: Entry, refuse: Refuse) -> tuple[str, ...] | None:

@@ -81,6 +81,8 @@ def _build(spec: EnvironmentSpec) -> Iterator[Item]:
     if entry is None:
         return
     requirements = [f"merged to {' or '.join(entry.branches)}"] if entry.branches else []
+    if entry.branches and entry.fix_branches:
+        requirements[0] += f" (a fix also to {' or '.join(entry.fix_branches)})"
     requirements += ["tagged as its version"] if entry.tagged_only else []
     requirements += ["from a listed repository"] if entry.repositories else []
     if requirements:

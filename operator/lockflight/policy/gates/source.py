@@ -3,15 +3,19 @@
 from datetime import datetime
 
 from lockflight.api import reasons
+from lockflight.api.common import Tier
 from lockflight.api.environment import Entry
 from lockflight.api.release import Source
 from lockflight.api.reviews import branch_ref
+from lockflight.policy.changes.base_release import has_reached_production
+from lockflight.policy.changes.route import route_of
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.source.claims import refs_to_confirm, refuse_claims
 from lockflight.policy.source.judgment import reading_of
 from lockflight.policy.source.messages import describe_unread
-from lockflight.policy.source.origin import claimed_commit, source_of
+from lockflight.policy.source.origin import claimed_commit, origin_of, source_of
 from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.terms.git_refs import is_fix_branch
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
 
 
@@ -23,9 +27,34 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return not_applicable("this environment accepts any branch and tag")
     if refusal := refuse_claims(inputs.release, inputs.snapshot.releases_by_name, entry):
         return refusal
+    # Before the server's answer, which an emergency may skip.
+    if unconfirmed := _unconfirmed_fix(inputs, entry, now):
+        return unconfirmed
     if entry.reviews is not None:
         return _confirmed_by_server(inputs, entry)
     return passed(f"branch {source.branch or 'any'}, tag {source.tag or 'any'}")
+
+
+def _unconfirmed_fix(inputs: GateInput, entry: Entry, now: datetime) -> Verdict | None:
+    """From UAT on, a branch for fixes needs a route that a change permits, unless production has had this code."""
+    s, release = inputs.snapshot, inputs.release
+    origin = origin_of(release, s.releases_by_name) or release
+    claimed = (each.spec.source.branch for each in (origin, release) if each.spec.source)
+    branch = next((each for each in claimed if is_fix_branch(each, entry)), None)
+    if branch is None or inputs.effective.spec.tier.rank < Tier.UAT.rank or has_reached_production(s, origin):
+        return None
+    route = route_of(s, now)
+    if route.change is not None:
+        return None
+    problem = f"branch {branch} is only for fixes"
+    if route.request is not None:
+        message = f"{problem}: {route.request.problem}"
+        return waiting(reasons.BRANCH_ONLY_FOR_FIXES, message, waiting_for=route.request.waiting_for)
+    return waiting(
+        reasons.BRANCH_ONLY_FOR_FIXES,
+        f"{problem}: raise its change as a hotfix, an emergency, a standard change, or the replacement of a candidate "
+        f"(docs/routes.md); or merge it into {' or '.join(entry.branches or ())}, then build a new version",
+    )
 
 
 def _confirmed_by_server(inputs: GateInput, entry: Entry) -> Verdict:

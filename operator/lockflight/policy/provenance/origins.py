@@ -10,6 +10,7 @@ from lockflight.policy.artifacts.listing import image_artifact
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.source.judgment import history_of
 from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.terms.git_refs import is_fix_branch, matches_branch
 from lockflight.policy.terms.versions import parse_version
 
 
@@ -59,7 +60,9 @@ def _is_checked(inputs: GateInput, earlier: Release, artifact: Artifact) -> bool
         return False
     if entry.reviews is not None:
         return _is_earlier_merge(inputs, revision_of(earlier))
-    is_from_allowed_branch = not entry.branches or source.branch in entry.branches
+    own = inputs.release.spec.source
+    continues_fix = own is not None and own.branch == source.branch and is_fix_branch(own.branch, entry)
+    is_from_allowed_branch = not entry.branches or matches_branch(source.branch, entry.branches) or continues_fix
     with_sign_offs = inputs.snapshot.signing.environments_with_sign_offs
     return is_from_allowed_branch and any(each.signed and each.environment_uid in with_sign_offs for each in passages)
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from lockflight.api.reviews import CodeReview, Merge, MergedPullRequest, Reviews, ReviewState
 from lockflight.policy.approvals.required import is_among, is_person
 from lockflight.policy.source.chain import authors_in
+from lockflight.policy.terms.git_refs import matches_branch
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
 
@@ -24,7 +25,7 @@ def judge_merge(merge: Merge, rule: Reviews, branches: Collection[str], persons:
     pull = merge.pull_request
     if pull is None:
         return MergeVerdict(ReviewState.UNREVIEWED, problem="came without a pull request")
-    if pull.branch not in branches:
+    if not matches_branch(pull.branch, branches):
         return MergeVerdict(
             ReviewState.UNREVIEWED, problem=f"was merged into {pull.branch}, which entry.branches lacks"
         )

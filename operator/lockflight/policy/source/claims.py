@@ -2,11 +2,12 @@
 
 from lockflight.api import reasons
 from lockflight.api.environment import Entry
-from lockflight.api.release import Release, Source
+from lockflight.api.release import Release, ReleaseType, Source
 from lockflight.api.reviews import branch_ref, tag_ref
 from lockflight.policy.source.origin import Releases, claimed_commit, origin_of
 from lockflight.policy.source.rules import allows_repository
 from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.terms.git_refs import listed_branches, matches_branch, version_tags
 from lockflight.policy.terms.verdicts import Verdict, denied, waiting
 
 
@@ -47,13 +48,18 @@ def refs_to_confirm(source: Source, entry: Entry) -> tuple[str, ...]:
 
 def _refuse_refs(release: Release, entry: Entry) -> Verdict | None:
     source, version = release.spec.source or Source(), release.spec.version
-    if entry.branches and source.branch not in entry.branches:
+    if entry.branches and not matches_branch(source.branch, listed_branches(entry)):
+        advice = "merge the change, then build a new version"
+        if entry.fix_branches:
+            advice += f"; a fix may also be built from {' or '.join(entry.fix_branches)}"
+        elif release.spec.type is ReleaseType.HOTFIX:
+            advice = "the platform team adds its branch to entry.fixBranches, then promote it again"
         return denied(
             reasons.BRANCH_NOT_ALLOWED,
             f"spec.source.branch is {source.branch or 'missing'}, but only {', '.join(entry.branches)} may enter: "
-            "merge the change, then build a new version",
+            f"{advice}",
         )
-    if entry.tagged_only and (source.tag or "").removeprefix("v") != version:
+    if entry.tagged_only and source.tag not in version_tags(release.spec.application, version):
         return denied(
             reasons.NOT_TAGGED,
             f"spec.source.tag is {source.tag or 'missing'} instead of v{version}, and only tagged builds may enter: "

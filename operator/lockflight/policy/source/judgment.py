@@ -20,6 +20,7 @@ from lockflight.policy.source.chain import Chain, History
 from lockflight.policy.source.origin import Releases, Start, claimed_commit, running_commits, source_of, starts_in
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.terms.git_refs import listed_branches
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
 
@@ -93,7 +94,7 @@ class _Judge:
             else:
                 chain = _first_in_history(history, start)
                 yield (
-                    judged.with_fields(**self._findings(history, chain, entry.reviews, entry.branches or ())),
+                    judged.with_fields(**self._findings(history, chain, entry.reviews, listed_branches(entry))),
                     chain.readings,
                 )
 

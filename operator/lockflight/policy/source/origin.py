@@ -10,6 +10,11 @@ from lockflight.api.release import Release, ReleaseType, Source
 from lockflight.api.reviews import COMMIT_ID
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.source.chain import History
+from lockflight.policy.terms.git_refs import is_fix_branch
+from lockflight.policy.terms.versions import version_order
+
+_MAX_PATCHED = 4
+"""How many earlier versions are tried as the base of a fix."""
 
 Releases = Mapping[str, Release]
 """Those of one application, by name."""
@@ -95,10 +100,22 @@ def _detours(effective: EffectiveEnvironment, release: Release, releases: Releas
             return []
         return [commit_here(base) for base in _bases(origin, releases)]
 
+    def patched(each: Release) -> list[str | None]:
+        """A fix that is no Hotfix names no base, so it is one of the versions before it."""
+        source, entry = source_of(each, releases), effective.spec.entry
+        if source is None or entry is None or not is_fix_branch(source.branch, entry):
+            return []
+        lower = [
+            other for other in releases.values() if version_order(other.spec.version) < version_order(each.spec.version)
+        ]
+        lower.sort(key=lambda other: version_order(other.spec.version), reverse=True)
+        return [*dict.fromkeys(filter(None, map(commit_here, lower)))][:_MAX_PATCHED]
+
     there = [each for each in releases.values() if commit_here(each) == running]
     commits = [commit for each in there for commit in (*bases(each), *_hotfix_read_after(each))]
     if effective.spec.tier is not Tier.PRODUCTION:
         commits += (*bases(release), *(_merged_from(each, release, releases) for each in there))
+        commits += (commit for each in (release, *there) for commit in patched(each))
     return tuple(dict.fromkeys(commit for commit in commits if commit and commit != running))
 
 

@@ -68,7 +68,7 @@ from lockflight.workflow.gather.snapshot import changes_with_debts, orphaned_pro
 from lockflight.workflow.plans.added_fields import find_removed_fields
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
-from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of
+from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of, with_starting_commit_of
 from lockflight.workflow.plans.removals import find_removals
 from lockflight.workflow.plans.rendering import redact, render
 from lockflight.workflow.runtime.caches import Planned
@@ -556,6 +556,10 @@ def _activity_plan(change: ChangeRequest, activity: Activity, effective: Effecti
     """The plan for one environment, with the stored digest if that is still its digest by an earlier computation."""
     rules = rules_of(effective)
     plan = policy.activity_plan(change, activity, effective, rules)
+    is_stored = any(each.digest == plan.digest for each in change.status.plans)
+    if not is_stored:
+        # An activity has no commits. Only a digest from an earlier version covers them.
+        plan = policy.activity_plan(change, activity, effective, with_starting_commit_of(None, rules))
     stored, former_rules = stored_in_change(change, effective.name), former_digests.rules(rules)
     if stored is not None and stored.needs_check(plan.digest) and former_rules is not None:
         former = policy.activity_plan(change, activity, effective, former_rules)

@@ -188,7 +188,7 @@ def _cache_key(inputs: _PlanInputs, real: Mapping[str, MergedValues], capabiliti
             "owners": cluster.owners,
             "wildcardRoles": sorted(cluster.wildcard_roles),
             "capabilities": capabilities,
-            "rules": rules_of(inputs.effective, cluster_of(inputs.target)),
+            "rules": _rules_for(release, inputs.effective, cluster_of(inputs.target)),
             "images": sorted(inputs.kept_images),
         }
     )
@@ -313,7 +313,7 @@ def _assemble(
         application=release.spec.application,
         namespace=inputs.target,
         components=[part.component for part in parts if isinstance(part.component, PlannedComponent)],
-        rules=rules_of(effective, cluster_of(inputs.target)),
+        rules=_rules_for(release, effective, cluster_of(inputs.target)),
         secrets=secret_values,
         secrets_key=secrets_key,
         steps=external_steps(release),
@@ -434,7 +434,7 @@ def planned_removal(
         tier=environment.spec.tier,
         namespace=environment.target_namespace(application),
         release=release,
-        rules=rules_of(effective, environment.cluster),
+        rules=_rules_for(release, effective, environment.cluster),
         revisions=revisions,
         releases=deps.store.siblings(stack, application),
     )
@@ -488,7 +488,7 @@ async def plan_from_history(
         application=application,
         namespace=target,
         components=components,
-        rules=rules_of(effective, environment.cluster),
+        rules=_rules_for(release, effective, environment.cluster),
         secrets=(),
         secrets_key=b"",
         replaceable=release.spec.replace or (),
@@ -515,6 +515,23 @@ def rules_of(effective: EffectiveEnvironment, cluster: str = "") -> Mapping[str,
         **drift_rules_in_plan(effective.spec),
         **deployer_in_plan(effective.spec.deployer, cluster),
     }
+
+
+def _rules_for(release: Release, effective: EffectiveEnvironment, cluster: str) -> Mapping[str, Any]:
+    rules = rules_of(effective, cluster)
+    return (
+        with_starting_commit_of(release.spec.application, rules) if release.status.own_starting_commit_only else rules
+    )
+
+
+def with_starting_commit_of(application: str | None, rules: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The result of ``rules_of`` without the starting commits of other applications."""
+    if "reviews" not in rules.get("entry", {}):
+        return rules
+    reviews = dict(rules["entry"]["reviews"])
+    if own := [each for each in reviews.pop("startingCommits", ()) if each["application"] == application]:
+        reviews["startingCommits"] = own
+    return {**rules, "entry": {**rules["entry"], "reviews": reviews}}
 
 
 def requires_of(release: Release) -> tuple[tuple[str, str], ...]:
