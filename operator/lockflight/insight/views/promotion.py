@@ -153,7 +153,9 @@ _BY_REASON = {
     reasons.SIGNATURES_NOT_READ: "wait: the operator is asking the registry",
     reasons.SIGNATURES_UNREADABLE: "correct what the message names; the operator asks again within five minutes",
     reasons.PROVENANCE_MISMATCH: f"build it from the release's commit, then {_ANOTHER_VERSION} --from-git",
-    reasons.BRANCH_ONLY_FOR_FIXES: "have its change approved as a fix: lockflight -n {stack} cab agenda",
+    reasons.BRANCH_ONLY_FOR_FIXES: "approvers find its change with lockflight -n {stack} cab agenda; a hotfix without "
+    "one needs lockflight -n {stack} change new --release {release} --env ENVIRONMENT --hotfix DEFECT --assessment "
+    "RISK --security-impact IMPACT",
     reasons.WINDOW_INVALID: "the platform team corrects the calendar: kubectl get lfcal -A",
 }
 
