@@ -195,7 +195,7 @@ spec:
   entry: {{branches: [develop, main], {fixes}}}
   {test_data} ## never data from production
   exit:
-    # After the deployment, CI runs: lockflight attest PROMOTION --step regression --role regression --result Passed
+    # CI tests it there, then: lockflight -n STACK attest PROMOTION --step regression --role regression --result Passed
     verification: [{{name: regression, external: {{role: regression}}}}]
 """
     system_test = f"""\
@@ -223,7 +223,7 @@ spec:
   entry:
     branches: [main]
     {fixes} ## for a hotfix, emergency, standard change, or late fix
-    # After the load test in system-test, CI runs: lockflight attest RELEASE --type performance --junit REPORT
+    # CI load-tests in system-test, then: lockflight -n STACK attest RELEASE --type performance --junit REPORT
     evidence: [performance]
 """
     production = f"""\

@@ -100,7 +100,7 @@ def _detours(effective: EffectiveEnvironment, release: Release, releases: Releas
             return []
         return [commit_here(base) for base in _bases(origin, releases)]
 
-    def patched(each: Release) -> list[str | None]:
+    def patched(each: Release) -> list[str]:
         """A fix that is no Hotfix names no base, so it is one of the versions before it."""
         source, entry = source_of(each, releases), effective.spec.entry
         if source is None or entry is None or not is_fix_branch(source.branch, entry):
