@@ -99,6 +99,7 @@ spec:
                 - Scanned
                 - Waived
                 - SourceRead
+                - TookEffect
                 - TakenBack
                 - PutBack
                 - Unauthorised

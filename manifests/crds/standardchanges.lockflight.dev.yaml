@@ -324,6 +324,46 @@ spec:
                 description: The command that approves this standard change.
                 maxLength: 2048
                 type: string
+              inForce:
+                description: The version of a rule that applies, also while an edit waits for approval. Its spec is approvedSpec.
+                properties:
+                  approvals:
+                    description: Indexes of the approvals that put it in force. They outlast the roles of their authors.
+                    items:
+                      format: int64
+                      type: integer
+                    maxItems: 128
+                    type: array
+                  generation:
+                    description: Generation of that version.
+                    format: int64
+                    type: integer
+                  independent:
+                    description: 'true: it was checked that these approvers could not create releases or promotions.'
+                    type: boolean
+                  planDigest:
+                    description: Digest to which its approvals are bound.
+                    maxLength: 71
+                    pattern: ^sha256:[0-9a-f]{64}$
+                    type: string
+                  promotesFrom:
+                    description: 'For an environment: the upstream environments that were approved with it.'
+                    items:
+                      maxLength: 40
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 256
+                    type: array
+                  replaces:
+                    description: Generation of the version that was in force before.
+                    format: int64
+                    type: integer
+                required:
+                - generation
+                - planDigest
+                type: object
+                x-kubernetes-map-type: atomic
               missingApprovals:
                 description: The roles that are asked now, with the number of approvals that each still lacks.
                 items:

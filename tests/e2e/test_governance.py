@@ -14,6 +14,7 @@ pytestmark = pytest.mark.own_cluster
 
 ROOT = "lockflight-system"
 GOVERNANCE = {"approvals": [{"role": "cab", "count": 2}]}
+EMERGENCY = {"approvals": [{"role": "ecab"}], "ratify": {"approvals": [{"role": "cab"}], "within": "48h"}}
 UAT = [{"name": "uat", "tier": "UAT", "spec": {"promotesFrom": [], "autoPromote": False}}]
 
 
@@ -39,8 +40,8 @@ def _status(stack: Stack, kind: str, name: str, namespace: str | None = None) ->
     return status
 
 
-@pytest.mark.usefixtures("board")
-def test_rules_and_their_removal_need_approval(stack: Stack) -> None:
+@pytest.fixture
+def baseline(stack: Stack, board: None) -> Iterator[None]:
     body = {
         "apiVersion": API,
         "kind": "Environment",
@@ -48,13 +49,12 @@ def test_rules_and_their_removal_need_approval(stack: Stack) -> None:
         "spec": {"tier": "UAT", "governance": GOVERNANCE},
     }
     stack.kubectl("create", "-f", "-", stdin=json.dumps(body), namespace=ROOT)
-    try:
-        _governed(stack)
-    finally:
-        end_governance(stack)
+    yield
+    end_governance(stack)
 
 
-def _governed(stack: Stack) -> None:
+@pytest.mark.usefixtures("baseline")
+def test_rules_and_their_removal_need_approval(stack: Stack) -> None:
     stack.install(UAT)
     promotion = stack.promote(stack.release("1.0.0"), "uat")
     said = stack.wait_for_gate(promotion, "Rules", "RuleApprovalsMissing", words=f"Environment {ROOT}/uat")
@@ -70,10 +70,31 @@ def _governed(stack: Stack) -> None:
     with pytest.raises(CommandFailedError, match=r"requires approvals: remove spec\.governance"):
         stack.kubectl("delete", "lfenv", "uat", namespace=ROOT)
 
-    stack.kubectl("patch", "lfenv", "uat", "--type=merge", "-p", '{"spec":{"timeout":"9m"}}', person="petra")
-    again = stack.promote("-".join((stack.name, "1.0.0")), "uat", name="again")
-    said = stack.wait_for_gate(again, "Rules", "RuleApprovalsMissing", words="edited by petra")
-    assert f"{ROOT}/uat" not in said
+
+@pytest.mark.usefixtures("baseline")
+def test_an_emergency_starts_while_an_edit_waits(stack: Stack) -> None:
+    control = {"normal": {"approvals": [{"role": "cab"}]}, "emergency": EMERGENCY}
+    approvers = {role: [{"kind": "Group", "name": role}] for role in ("cab", "ecab")}
+    stack.install([{**UAT[0], "spec": {**UAT[0]["spec"], "changeControl": control}}], people={"approvers": approvers})
+    for namespace in (ROOT, stack.name):
+        _approve(stack, "lfenv", "uat", "alice", "bob", namespace=namespace)
+    eventually(
+        lambda: all("inForce" in _status(stack, "lfenv", "uat", n) for n in (ROOT, stack.name)), "approved rules"
+    )
+
+    no_emergencies = '{"spec":{"changeControl":{"emergency":null}}}'
+    stack.kubectl("patch", "lfenv", "uat", "--type=merge", "-p", no_emergencies, person="petra")
+    stack.wait_for_condition("lfenv", "uat", "Approved", "RuleApprovalsMissing", words="version 1 stays in force")
+
+    release = stack.release("1.0.0")
+    raised = stack.lockflight("emergency", "deploy", release, "--env", "uat", "--incident", "INC-77", person="jo")
+    assert raised.returncode == 0, raised.stderr
+    approved = stack.lockflight("approve", f"inc-77-{release}-uat", "--role", "ecab", "--yes", person="erin")
+    assert approved.returncode == 0, approved.stderr
+    stack.wait_for_phase(f"{release}-uat", "AwaitingSignOff")
+
+    _approve(stack, "lfenv", "uat", "alice", "bob")
+    eventually(lambda: _status(stack, "lfenv", "uat")["inForce"]["generation"] == 2, "the edit to take effect")
 
 
 def end_governance(stack: Stack) -> None:

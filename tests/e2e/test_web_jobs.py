@@ -77,7 +77,11 @@ class Visitor:
         eventually(is_offered, f"the button {buttons[0]}")
         form = self.page.locator("form", has=self.page.get_by_role("button", name=buttons[0], exact=True))
         for label, text in (typed or {}).items():
-            form.get_by_label(re.compile(rf"^\s*{label}")).fill(text)
+            field = form.get_by_label(re.compile(rf"^\s*{label}"))
+            if field.get_attribute("type") == "checkbox":
+                field.set_checked(bool(text))
+            else:
+                field.fill(text)
         for name in buttons:
             with self.page.expect_response(lambda answer: answer.request.method == "POST") as sent:
                 self.page.get_by_role("button", name=name, exact=True).click()
@@ -157,7 +161,7 @@ def test_five_jobs_without_a_terminal(stack: Stack, background: Background, chro
     declare = ("Update the preview", "Declare the freeze")
     alice.act(["Declare a freeze"], *declare, typed={"Reason": "Data center moves", **times}, max_clicks=4)
     alice.page.get_by_text("Data center moves").first.wait_for()
-    alice.act(["Declare a freeze"], declare[1], typed={"Reason": "Payday"}, max_clicks=4)
+    alice.act(["Declare a freeze"], *declare, typed={"Reason": "Payday", "Emergency changes": ""}, max_clicks=4)
     jo.go(production, "production>Emergency fix")
     assert "Payday" in jo.page.text_content("#preview")
     jo.act([production, "production>Emergency fix"], "Raise the emergency", typed={"Incident": "INC-77"}, max_clicks=3)

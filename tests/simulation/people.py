@@ -20,6 +20,7 @@ from tests.simulation.judge.model import (
     Freeze,
     Promotion,
     Release,
+    Rules,
     order,
 )
 from tests.simulation.stage import Manifest, Stage
@@ -71,7 +72,7 @@ class People:
         if rules.governed:
             baseline = {"tier": "Production", "governance": {"approvals": [{"role": "board"}]}}
             await stage.create("Environment", "baseline", baseline, namespace=ROOT, by="petra")
-        spec = manifests.production(rules, held=bool(self.model.held_at))
+        spec = manifests.production(self.model.edited_rules or rules, held=bool(self.model.held_at))
         await stage.create("Environment", PRODUCTION, spec, by="petra")
 
     async def up_to_date(self) -> None:
@@ -486,25 +487,39 @@ class People:
         return "petra puts production on hold" if held else "petra lifts the hold on production"
 
     async def edit_rules(self, **changed: Any) -> str | None:
-        model, stage = self.model, self.stage
-        rules, held = replace(model.rules, **changed), bool(model.held_at)
-        if manifests.production(rules, held=held) == manifests.production(model.rules, held=held):
+        model, before = self.model, self.model.edited_rules or self.model.rules
+        rules, held = replace(before, **changed), bool(model.held_at)
+        if manifests.production(rules, held=held) == manifests.production(before, held=held):
             return None
-        model.rules, model.rules_are_approved = rules, not rules.governed
-        for name, spec in ((UAT, manifests.uat(rules)), (PRODUCTION, manifests.production(rules, held=held))):
-            if (manifest := stage.find("Environment", name)) and manifest["spec"] != spec:
-                await stage.edit(manifest, "petra", **dict.fromkeys(manifest["spec"]) | spec)
+        if rules.governed:
+            model.edited_rules = rules
+        else:
+            await self._put_in_force(rules)
+        await self._edit_environment(PRODUCTION, manifests.production(rules, held=held))
         return f"petra edits the rules: {', '.join(f'{name} = {value}' for name, value in changed.items())}"
+
+    async def _put_in_force(self, rules: Rules) -> None:
+        """UAT needs no approvals, so it is edited when production changes."""
+        self.model.rules, self.model.edited_rules = rules, None
+        await self._edit_environment(UAT, manifests.uat(rules))
+
+    async def _edit_environment(self, name: str, spec: Manifest) -> None:
+        if (manifest := self.stage.find("Environment", name)) and manifest["spec"] != spec:
+            await self.stage.edit(manifest, "petra", **dict.fromkeys(manifest["spec"]) | spec)
 
     async def approve_rules(self) -> str | None:
         if not self.model.rules.governed:
             return None
         await self.up_to_date()
         self.model.rules_are_approved = True
+        if self.model.edited_rules:
+            await self._put_in_force(self.model.edited_rules)
         for kind in ("Environment", "ReleaseCalendar", "ChangeSystem"):
             for manifest in self.stage.all(kind):
                 if manifest["status"].get("missingApprovals"):
                     await self._approve_rule(manifest, "board")
+        # An edit takes effect when the operator has counted its approvals.
+        await self.up_to_date()
         return "the rules are approved"
 
     async def _approve_rule(self, manifest: Manifest, role: str) -> None:

@@ -9,6 +9,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.common import API_VERSION
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX, RESTORE_PREFIX, record_path, restore_order
 from lockflight.policy.audit.chain import head_of
 from lockflight.policy.backup.format import backup_path
@@ -182,6 +183,39 @@ async def test_a_rule_that_changed_later_has_to_be_applied_first(old: Hub) -> No
     assert (await new.raw("Environment", "production"))["spec"]["soak"] == "24h"
     assert (await new.status("Environment", "production"))["targets"][0]["version"] == "1.0.0"
     assert await new.findings() == []
+
+
+async def _approve_rule(hub: Hub, namespace: str) -> None:
+    await hub.settle()
+    raw = hub.cluster.raw("Environment", namespace, "production")
+    bound = {"generation": raw["metadata"]["generation"], "planDigest": raw["status"]["planDigest"]}
+    raw["status"].setdefault("approvals", []).append({"role": "board", "decision": "Approved", "by": "ann", **bound})
+    hub.cluster.put(raw)
+    await hub.settle()
+
+
+@pytest.mark.parametrize(("is_approved_later", "reason"), [(False, "Passed"), (True, "RuleApprovalsMissing")])
+async def test_the_version_in_force_is_restored_unless_it_was_replaced(
+    old: Hub, is_approved_later: bool, reason: str
+) -> None:
+    metadata = {"name": "production", "namespace": ROOT, "annotations": {"lockflight.dev/creator": "petra"}}
+    spec = {"tier": "Production", "governance": {"approvals": [{"role": "board"}]}}
+    await old.write({"apiVersion": API_VERSION, "kind": "Environment", "metadata": metadata, "spec": spec})
+    for namespace in (ROOT, "payments"):
+        await _approve_rule(old, namespace)
+    await old.edit("Environment", "production", soak="24h")
+    await old.advance(minutes=1)
+    await old.back_up()
+    if is_approved_later:
+        await _approve_rule(old, "payments")
+
+    new = await old.lose()
+    await new.edit("Environment", "production", soak="24h")
+    assert (await new.restore()).state is State.DONE
+    await new.resume()
+    promotion = await new.promote(NEXT, "production")
+    await new.settle()
+    assert (await new.gate(promotion, "Rules"), await new.findings()) == (reason, [])
 
 
 def _edit(hub: Hub, path: str) -> None:

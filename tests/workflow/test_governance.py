@@ -12,12 +12,14 @@ from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.identities import Identities
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.handlers.controller import reconcile
 from lockflight.insight.audit import rule_version, rules_on
 from lockflight.policy.gates.rules import changes_since_approval
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.policy.terms.persons import Persons
 from lockflight.workflow.audit.trail import queue_unsealed
 from lockflight.workflow.runtime.deps import Options
+from lockflight.workflow.runtime.keys import Key
 from tests.workflow.test_waves import approved, regions, versions
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -58,6 +60,10 @@ def _status(world: FakeWorld, place: Place) -> dict[str, Any]:
 def _approved(world: FakeWorld, place: Place) -> tuple[str, str, str]:
     row = next(c for c in _status(world, place)["conditions"] if c["type"] == "Approved")
     return row["status"], row["reason"], row["message"]
+
+
+def _in_force(world: FakeWorld, place: Place = HERE) -> Environment:
+    return Environment.model_validate(world.cluster.raw(*place))
 
 
 async def _stack(world: FakeWorld, spec: Mapping[str, Any] = PRODUCTION) -> str:
@@ -108,7 +114,7 @@ async def test_status_shows_missing_approvals_and_the_command(fake: FakeWorld) -
         assert _approved(fake, place) == ("True", "Approved", "approved by ann, ben")
 
 
-async def test_an_edited_rule_closes_the_environment_and_names_the_editor(fake: FakeWorld) -> None:
+async def test_an_edit_leaves_the_approved_version_in_force_and_names_the_editor(fake: FakeWorld) -> None:
     await _stack(fake)
     for place in (BASE, HERE):
         _decide(fake, place, "ann", "ben")
@@ -118,10 +124,10 @@ async def test_an_edited_rule_closes_the_environment_and_names_the_editor(fake: 
     status, _, message = _approved(fake, HERE)
     assert status == "False"
     assert "edited by eve, needs 2 approvals from board" in message
-    assert "no release may enter where it applies" in message
+    assert "until then, version 1 stays in force" in message
     again = await fake.promote("payments-1.0.0", "production", name="again")
     await fake.settle()
-    assert await fake.gate(again, "Rules") == "RuleApprovalsMissing"
+    assert await fake.gate(again, "Rules") == "Passed"
 
 
 async def test_people_who_can_create_releases_cannot_approve_rules(fake: FakeWorld) -> None:
@@ -163,13 +169,15 @@ async def test_removing_governance_needs_its_own_approval(fake: FakeWorld) -> No
     await fake.settle()
     assert _status(fake, BASE)["governance"] == BOARD
     assert _approved(fake, BASE)[:2] == ("False", "RuleApprovalsMissing")
-    later = await fake.promote("payments-1.0.0", "production", name="later")
+    _put(fake, HERE, {**PRODUCTION, "timeout": "11m"}, by="eve")
     await fake.settle()
-    assert await fake.gate(later, "Rules") == "RuleApprovalsMissing"
+    assert _in_force(fake).spec.timeout is None
     _decide(fake, BASE, "ann", "ben")
     await fake.settle()
     assert "governance" not in _status(fake, BASE)
     assert _approved(fake, HERE)[:2] == ("True", "NotApplicable")
+    assert (_in_force(fake).spec.timeout, _in_force(fake).status.in_force) == ("11m", None)
+    assert _state_in_audit(fake, "production") == "in force"
 
 
 async def test_unapproved_rules_authorize_no_change(fake: FakeWorld) -> None:
@@ -207,7 +215,7 @@ async def test_a_new_freeze_applies_immediately_and_its_edits_need_approval(fake
     _put(fake, place, {**spec, "lift": {"reason": "enough"}}, by="eve")
     await fake.settle()
     assert _approved(fake, place)[:2] == ("False", "RuleApprovalsMissing")
-    assert (await fake.gate(promotion, "Rules"), fake.helm.calls) == ("RuleApprovalsMissing", [])
+    assert (await fake.gate(promotion, "Freeze"), fake.helm.calls) == ("FreezeActive", [])
     _decide(fake, place, "ann", "ben")
     await fake.settle()
     assert await fake.phase(promotion) == "Succeeded"
@@ -263,11 +271,6 @@ async def test_only_an_approved_calendar_assigns_trains(fake: FakeWorld, promote
     if promoted:
         await fake.promote(release, "production")
     await fake.settle()
-    assert await _train(fake) is None
-    _put(fake, CALENDAR, FOUR_WEEKLY, by="eve")
-    await fake.settle()
-    _decide(fake, CALENDAR, "ann", "ben")
-    await fake.settle()
     assert await _train(fake) == ("2026.13", "2026-12-29T08:00:00Z")
 
 
@@ -286,6 +289,7 @@ async def test_an_unapproved_calendar_does_not_move_the_train_of_a_release(fake:
 
 async def test_a_release_gets_its_train_when_an_approver_of_the_calendar_gets_the_permission(fake: FakeWorld) -> None:
     await _follow_approved_calendar(fake)
+    await fake.delete("ReleaseCalendar", CALENDAR[2])
     _put(fake, CALENDAR, A_DAY_EARLIER, by="eve")
     await fake.promote(await fake.release("1.0.0"), "production")
     await fake.settle()
@@ -389,3 +393,219 @@ async def test_every_version_of_the_identities_is_recorded(fake: FakeWorld) -> N
         [{"path": "/programs", "from": ["jenkins"], "to": ["tekton"]}],
         [{"path": "/programs", "from": ["tekton"]}],
     ]
+
+
+# While an edit waits
+
+EDITED = {**PRODUCTION, "timeout": "11m"}
+FREEZE = ("FreezeWindow", ROOT, "audit")
+OPEN_ENDED = {"reason": "audit", "timeZone": "UTC", "start": "2020-01-01T00:00:00"}
+
+
+async def _approved_stack(world: FakeWorld, spec: Mapping[str, Any] = PRODUCTION) -> str:
+    """All rules are approved. Returns a promotion that lacks a change."""
+    _put(world, BASE, {"tier": "Production", "governance": BOARD})
+    await world.environment("production", spec)
+    promotion = await world.promote(await world.release("1.0.0"), "production")
+    await world.settle()
+    for place in (BASE, HERE):
+        await _decided(world, place, "ann", "ben")
+    return promotion
+
+
+async def _edit(world: FakeWorld, place: Place, spec: Mapping[str, Any], by: str = "eve") -> None:
+    _put(world, place, spec, by)
+    await world.settle()
+
+
+async def _decided(world: FakeWorld, place: Place, *people: str, decision: str = "Approved") -> None:
+    _decide(world, place, *people, decision=decision)
+    await world.settle()
+
+
+async def test_a_rejected_or_undone_edit_closes_nothing(fake: FakeWorld) -> None:
+    promotion = await _approved_stack(fake)
+    await _edit(fake, HERE, EDITED, by="ben")
+    for decision in ("Approved", "Withdrawn", "Rejected"):
+        await _decided(fake, HERE, "ann", decision=decision)
+        assert (await fake.gate(promotion, "Rules"), _in_force(fake).spec.timeout) == ("Passed", None)
+    await _edit(fake, HERE, PRODUCTION)
+    assert await fake.gate(promotion, "Rules") == "Passed"
+    assert _approved(fake, HERE) == ("True", "Approved", "approved by ann, ben")
+    assert _state_in_audit(fake, "production") == "in force"
+
+
+@pytest.mark.parametrize("decision", ["Withdrawn", "Rejected"])
+@pytest.mark.parametrize("earlier_edits", [(), (EDITED, PRODUCTION)])
+async def test_no_edit_removes_a_no_to_the_version_in_force(
+    fake: FakeWorld, decision: str, earlier_edits: tuple[Mapping[str, Any], ...]
+) -> None:
+    promotion = await _approved_stack(fake)
+    for spec in earlier_edits:
+        await _edit(fake, HERE, spec)
+    await _decided(fake, HERE, "ann", decision=decision)
+    for spec in (EDITED, PRODUCTION):
+        await _edit(fake, HERE, spec)
+        assert await fake.gate(promotion, "Rules") != "Passed"
+        assert "no release may enter" in _approved(fake, HERE)[2]
+    assert _status(fake, HERE)["howToApprove"]
+    await _decided(fake, HERE, "ann", "ben")
+    assert await fake.gate(promotion, "Rules") == "Passed"
+
+
+@pytest.mark.parametrize("hold", [{"hold": {"reason": "x"}}, {"applications": {"payments": {"hold": {"reason": "x"}}}}])
+async def test_a_hold_counts_at_once_and_an_approved_one_ends_only_with_approval(
+    fake: FakeWorld, hold: Mapping[str, Any]
+) -> None:
+    promotion = await _approved_stack(fake)
+    await _edit(fake, HERE, {**PRODUCTION, **hold})
+    assert (await fake.gate(promotion, "Hold")).endswith("Held")
+    assert await fake.gate(promotion, "Rules") == "Passed"
+    await _decided(fake, HERE, "ann", "ben")
+    await _edit(fake, HERE, PRODUCTION)
+    assert (await fake.gate(promotion, "Hold")).endswith("Held")
+
+
+async def test_an_edit_revokes_access_at_once_and_grants_none(fake: FakeWorld) -> None:
+    def viewers(*names: str) -> dict[str, Any]:
+        return {**PRODUCTION, "access": [{"level": "View", "subjects": [{"kind": "Group", "name": n} for n in names]}]}
+
+    await _approved_stack(fake, viewers("support", "vendor"))
+    await _edit(fake, HERE, viewers("support", "everyone"))
+    bound = {subject["name"] for each in fake.cluster.rbacs.values() for subject in each.get("subjects", ())}
+    assert bound == {"support"}
+
+
+async def test_an_edit_needs_the_approvals_that_it_removes(fake: FakeWorld) -> None:
+    await _approved_stack(fake, {**PRODUCTION, "governance": {"approvals": [{"role": "board", "count": 3}]}})
+    await _decided(fake, HERE, "cyd")
+    await _edit(fake, HERE, EDITED)
+    await _decided(fake, HERE, "ann", "ben")
+    assert _in_force(fake).spec.timeout is None
+    await _decided(fake, HERE, "cyd")
+    assert _in_force(fake).spec.timeout == "11m"
+
+
+async def test_an_edit_that_would_close_the_environment_does_not_take_effect(fake: FakeWorld) -> None:
+    await _follow_approved_calendar(fake)
+    await _edit(fake, HERE, {**PRODUCTION, "calendarRef": {"name": "typo"}})
+    await _edit(fake, CALENDAR, {**FOUR_WEEKLY, "timeZone": "Europe/Typo"})
+    for place in (HERE, CALENDAR):
+        await _decided(fake, place, "ann", "ben")
+        assert _approved(fake, place)[:2] == ("False", "EditInvalid")
+        assert _status(fake, place)["inForce"]["generation"] == 1
+    assert _status(fake, CALENDAR)["inUse"]
+
+
+async def test_a_calendar_that_was_approved_for_a_weaker_tier_does_not_open_production(fake: FakeWorld) -> None:
+    _put(fake, ("Environment", ROOT, "base-uat"), {"tier": "UAT", "governance": {"approvals": [{"role": "board"}]}})
+    await fake.environment("uat", {"tier": "UAT"})
+    await _edit(fake, CALENDAR, FOUR_WEEKLY)
+    await _decided(fake, CALENDAR, "ann")
+    assert _status(fake, CALENDAR)["inForce"]["approvals"] == [0]
+    spec = {**PRODUCTION, "promotesFrom": ["uat"], "calendarRef": {"name": CALENDAR[2]}}
+    promotion = await _approved_stack(fake, spec)
+    assert await fake.gate(promotion, "Rules") == "RuleApprovalsMissing"
+    await _decided(fake, CALENDAR, "ben")
+    assert await fake.gate(promotion, "Rules") == "Passed"
+    await _edit(fake, CALENDAR, A_DAY_EARLIER)
+    await _decided(fake, CALENDAR, "ann")
+    assert _status(fake, CALENDAR)["inForce"]["generation"] == 1
+
+
+async def test_whoever_releases_in_a_stack_puts_no_baseline_in_force(
+    fake: FakeWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await _approved_stack(fake)
+    may = fake.process.deps.hub.may
+
+    async def ben_releases_in_payments(user: str, *question: Any, **options: Any) -> bool:
+        return (user == "ben" and question[3:5] == ("releases", "payments")) or await may(user, *question, **options)
+
+    monkeypatch.setattr(fake.process.deps.hub, "may", ben_releases_in_payments)
+    await _edit(fake, BASE, {"tier": "Production"})
+    await _decided(fake, BASE, "ann", "ben")
+    assert "ben (board) may create releases or promotions in payments" in _approved(fake, BASE)[2]
+    assert _in_force(fake, BASE).spec.governance is not None
+
+
+async def test_another_upstream_environment_counts_once_it_is_approved(fake: FakeWorld) -> None:
+    await fake.environment("uat", {"tier": "UAT"})
+    promotion = await _approved_stack(fake, {**PRODUCTION, "promotesFrom": None})
+    await fake.environment("training", {"tier": "UAT"})
+    await fake.settle()
+    assert await fake.gate(promotion, "Rules") == "Passed"
+    assert _status(fake, HERE)["inForce"]["promotesFrom"] == ["uat"]
+    await _decided(fake, HERE, "ann", "ben")
+    assert _status(fake, HERE)["inForce"]["promotesFrom"] == ["training", "uat"]
+    await fake.delete("Environment", "uat")
+    await fake.environment("uat", {"tier": "Local"})
+    await fake.settle()
+    assert await fake.gate(promotion, "Rules") == "RuleApprovalsMissing"
+
+
+@pytest.mark.parametrize("limit", [{"end": "2020-02-01T00:00:00"}, {"environments": {"tiers": ["UAT"]}}])
+async def test_a_wider_freeze_counts_at_once_and_a_narrower_one_waits(fake: FakeWorld, limit: dict[str, Any]) -> None:
+    promotion = await _approved_stack(fake)
+    await _edit(fake, FREEZE, OPEN_ENDED | limit)
+    await _edit(fake, FREEZE, OPEN_ENDED)
+    assert (await fake.gate(promotion, "Freeze"), _status(fake, FREEZE)["phase"]) == ("FreezeActive", "Active")
+    await _decided(fake, FREEZE, "ann", decision="Rejected")
+    assert [await fake.gate(promotion, name) for name in ("Freeze", "Rules")] == ["Passed", "Passed"]
+
+    await _edit(fake, FREEZE, {**OPEN_ENDED, "reason": "after all"})
+    await _decided(fake, FREEZE, "ann", "ben")
+    await _edit(fake, FREEZE, OPEN_ENDED | limit)
+    assert (await fake.gate(promotion, "Freeze"), _status(fake, FREEZE)["phase"]) == ("FreezeActive", "Active")
+    await _decided(fake, FREEZE, "ann", "ben")
+    assert await fake.gate(promotion, "Freeze") == "Passed"
+
+
+@pytest.mark.parametrize("keeps_override", [True, False])
+async def test_a_lift_needs_those_who_can_override_the_freeze(fake: FakeWorld, keeps_override: bool) -> None:
+    promotion = await _approved_stack(fake)
+    guarded = {**OPEN_ENDED, "override": {"approvals": [{"role": "board", "count": 3}]}}
+    await _edit(fake, FREEZE, guarded)
+    await _edit(fake, FREEZE, {**(guarded if keeps_override else OPEN_ENDED), "lift": {"reason": "done"}})
+    await _decided(fake, FREEZE, "ann", "ben")
+    assert await fake.gate(promotion, "Freeze") == "FreezeActive"
+    await _decided(fake, FREEZE, "cyd")
+    assert (await fake.gate(promotion, "Freeze"), _status(fake, FREEZE)["phase"]) == ("Passed", "Lifted")
+
+
+@pytest.mark.parametrize(
+    ("cause", "reason"), [("edit", "RuleApprovalsMissing"), ("leaver", "RuleApprovalsMissing"), ("", "Passed")]
+)
+async def test_an_upgrade_leaves_the_gate_as_it_was(fake: FakeWorld, cause: str, reason: str) -> None:
+    promotion = await _approved_stack(fake)
+    if cause == "edit":
+        await _edit(fake, HERE, EDITED)
+    elif cause == "leaver":
+        fake.cluster.leavers.add("ann")
+    records = len(fake.records())
+    for raw in (fake.cluster.raw(*place) for place in (BASE, HERE)):
+        del raw["status"]["inForce"]
+        fake.cluster.put(raw)
+    await _upgrade_chart(fake)
+    assert (await fake.gate(promotion, "Rules"), len(fake.records())) == (reason, records)
+    assert ("inForce" in _status(fake, HERE)) is (reason == "Passed")
+
+
+async def test_a_rule_is_read_as_approved_and_dumped_as_stored(fake: FakeWorld) -> None:
+    values = {"account": 2**60, "removed": None}
+    await _approved_stack(fake, {**PRODUCTION, "values": values})
+    await _edit(fake, HERE, EDITED)
+    assert _in_force(fake).spec.values == values
+    assert _in_force(fake).dump()["spec"]["timeout"] == "11m"
+
+
+async def test_an_unreadable_baseline_puts_no_edit_in_force(fake: FakeWorld) -> None:
+    await _approved_stack(fake)
+    await _edit(fake, FREEZE, OPEN_ENDED)
+    await _edit(fake, FREEZE, {**OPEN_ENDED, "lift": {"reason": "done"}})
+    await _edit(fake, HERE, EDITED)
+    fake.process.store.put_broken(Key(*BASE), "it is nested too deeply")
+    for place in (FREEZE, HERE):
+        await reconcile(fake.process.deps, Key(*place))
+        assert _status(fake, place)["inForce"]["generation"] == 1
+    assert _status(fake, FREEZE)["governance"] == BOARD

@@ -139,9 +139,9 @@ async def test_an_edited_standard_change_is_noticed_right_before_helm(fake: Fake
     promotion = await standard(fake, "1.0.1")
     await fake.edit("FreezeWindow", "stop", lift={"reason": "over"})
     fake.process.store.put(next(o for o in fake.cluster.everything() if o.metadata.name == "stop"))
-    await fake.edit("StandardChange", "patch", title="Something else")
+    await fake.edit("StandardChange", "patch", validUntil="2020-01-01")
     await fake.process.settle()
-    assert await fake.gate(promotion, "StandardPattern") == "CatalogApprovalsMissing"
+    assert await fake.gate(promotion, "StandardPattern") == "StandardChangeExpired"
 
 
 async def test_a_failed_use_suspends_the_standard_change(fake: FakeWorld) -> None:
@@ -153,6 +153,26 @@ async def test_a_failed_use_suspends_the_standard_change(fake: FakeWorld) -> Non
     assert await fake.gate(promotion, "StandardPattern") == "StandardChangeSuspended"
     await fake.edit("StandardChange", "patch", title="Patch, with more memory for the migration")
     await fake.settle()
+    await approve(fake)
+    assert await fake.phase(promotion) == "Succeeded"
+
+
+async def test_the_approved_pattern_and_its_suspension_outlast_an_edit_and_an_approver(fake: FakeWorld) -> None:
+    await stack(fake)
+    fake.cluster.leavers.add("bob")
+    await fake.edit("StandardChange", "patch", pattern={**PATTERN, "versionBump": "Minor"})
+    assert await fake.phase(await standard(fake, "1.0.1")) == "Succeeded"
+    fake.helm.fail("payments-app")
+    assert await fake.phase(await standard(fake, "1.0.2")) == "RolledBack"
+    await fake.edit("StandardChange", "patch", pattern=PATTERN)
+    assert await fake.gate(await standard(fake, "1.0.3"), "StandardPattern") == "StandardChangeSuspended"
+
+
+async def test_a_wider_pattern_counts_once_it_is_approved(fake: FakeWorld) -> None:
+    await stack(fake)
+    await fake.edit("StandardChange", "patch", pattern={**PATTERN, "versionBump": "Minor"})
+    promotion = await standard(fake, "1.1.0")
+    assert await fake.gate(promotion, "StandardPattern") == "PatternExceeded"
     await approve(fake)
     assert await fake.phase(promotion) == "Succeeded"
 

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:092e06e5740c1470398ad185183b0c7533d3f93a432d83d851e6bd0e2db5fbba '
+      'sha256:9c33f6fa6d315dedb786f0be351ed061db6893540c692836759a1f70369a723c '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -249,10 +249,11 @@ def governance_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
         validating(
             "governance",
             "Rules under governance can only be lifted or removed with approvals.",
-            Match(["environments", "freezewindows"], ["DELETE"]),
+            Match(["environments", "freezewindows", "releasecalendars"], ["DELETE"]),
             {
                 "collector": CLEANS_UP,
                 "freeze": "request.resource.resource == 'freezewindows'",
+                "calendar": "request.resource.resource == 'releasecalendars'",
                 "status": status,
                 "governed": "has(variables.status.governance)",
                 # Approvals put governance in force a moment before the operator writes it to the status.
@@ -270,7 +271,8 @@ def governance_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
             },
             [
                 Check(
-                    "variables.collector || variables.freeze || !(variables.governed || variables.approved)",
+                    "variables.collector || variables.freeze || variables.calendar || "
+                    "!(variables.governed || variables.approved)",
                     "'baseline ' + variables.name + ' requires approvals: remove spec.governance, get that edit "
                     "approved, then delete the baseline'",
                     "Forbidden",
@@ -281,6 +283,12 @@ def governance_policies() -> Iterator[tuple[str, list[dict[str, Any]]]]:
                     "'freeze ' + variables.name + ' may still apply: lift it with lockflight -n ' + "
                     "request.namespace + ' freeze lift ' + variables.name + ' --reason WHY, get that approved, then "
                     "delete it'",
+                    "Forbidden",
+                ),
+                Check(
+                    "variables.collector || !variables.calendar || !variables.status.?inUse.orValue(false)",
+                    "'approved environments follow calendar ' + variables.name + ': change their spec.calendarRef, get "
+                    "that edit approved, then delete the calendar'",
                     "Forbidden",
                 ),
             ],

@@ -57,6 +57,7 @@ class AuditAction(StrEnum):
     SCANNED = "Scanned"
     WAIVED = "Waived"
     SOURCE_READ = "SourceRead"
+    TOOK_EFFECT = "TookEffect"
 
 
 class AuditSubject(Schema):

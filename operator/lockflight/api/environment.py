@@ -55,7 +55,7 @@ from lockflight.api.environment_rules import (
 )
 from lockflight.api.governance import Governance, RuleStatus
 from lockflight.api.identities import Identities
-from lockflight.api.restored import Restorable
+from lockflight.api.in_force import Versioned
 from lockflight.api.reviews import RepositoryUrl, Reviews
 from lockflight.api.routes import RouteRules
 from lockflight.api.running import RunningComponents
@@ -695,7 +695,7 @@ class EnvironmentStatus(RuleStatus):
     )
 
 
-class Environment(Restorable):
+class Environment(Versioned):
     """An environment of a stack. In the operator's namespace: the baseline for all environments of its tier."""
 
     model_config = rules(
@@ -716,6 +716,18 @@ class Environment(Restorable):
     metadata: Meta
     spec: EnvironmentSpec
     status: EnvironmentStatus = EnvironmentStatus.model_construct()
+
+    @staticmethod
+    def _spec_in_force(approved: EnvironmentSpec, written: EnvironmentSpec, /) -> EnvironmentSpec:
+        """A hold counts at once."""
+        spec = approved.with_fields(hold=written.hold) if written.hold else approved
+        applications = approved.applications or {}
+        held = {
+            name: applications.get(name, ApplicationValues()).with_fields(hold=settings.hold)
+            for name, settings in (written.applications or {}).items()
+            if settings.hold
+        }
+        return spec.with_fields(applications=applications | held) if held else spec
 
     def target_namespace(self: Self, application: str) -> str:
         """The address of the namespace in which this environment runs ``application``: see api.address."""

@@ -1,5 +1,6 @@
 """FreezeWindow: a period without deployments, and the exceptions from it."""
 
+from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from typing import Annotated, Literal
 
@@ -25,7 +26,7 @@ from lockflight.api.common import (
     validations,
 )
 from lockflight.api.governance import RuleStatus
-from lockflight.api.restored import Restorable
+from lockflight.api.in_force import Versioned, as_approved, as_written, has_edit
 
 WallClock = Annotated[
     str,
@@ -185,7 +186,7 @@ class Occurrence(Schema):
 
 
 class FreezeWindowStatus(RuleStatus):
-    """Current state and approvals. Gates evaluate only the spec."""
+    """Current state and approvals."""
 
     observed_generation: int = Field(0, description="Generation of the spec that this status describes.")
     conditions: Conditions = ()
@@ -208,7 +209,7 @@ class FreezeWindowStatus(RuleStatus):
     ] = ()
 
 
-class FreezeWindow(Restorable):
+class FreezeWindow(Versioned):
     """A period without deployments. In the operator's namespace it applies to all stacks, elsewhere to its own."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]
@@ -216,3 +217,18 @@ class FreezeWindow(Restorable):
     metadata: Meta
     spec: FreezeWindowSpec
     status: FreezeWindowStatus = FreezeWindowStatus.model_construct()
+
+
+def versions_in_force(freezes: Iterable[FreezeWindow]) -> Iterator[FreezeWindow]:
+    """Each freeze, followed by its edit if one waits. Both apply, so a wider freeze counts at once."""
+    for freeze in freezes:
+        yield as_approved(freeze)
+        if not has_edit(freeze) or freeze.spec.lift is not None:
+            continue
+        written = as_written(freeze)
+        decisions = {each.decision for each in freeze.status.approvals if each.generation == freeze.metadata.generation}
+        # Who rejects a lift wants the freeze to stay as it is.
+        is_rejected = "Rejected" in decisions and written.spec.lift is None
+        spec = written.spec.with_fields(lift=None)
+        if not is_rejected and spec.with_fields(reason=freeze.spec.reason).dump() != freeze.spec.dump():
+            yield written.with_fields(spec=spec)

@@ -11,6 +11,7 @@ from lockflight.api.ballots import (
 from lockflight.api.change_records import SeenDecisions
 from lockflight.api.changerequest import Approval
 from lockflight.api.common import Digest, RoleCount, Schema, keyed
+from lockflight.api.in_force import InForce
 
 LONGEST = 128
 """Maximum entries in the approvals of a rule object, which keeps them through all edits."""
@@ -62,3 +63,4 @@ class RuleStatus(Schema):
         description="Who must approve it. For a baseline, the governance in effect, which also approves its own "
         "change and removal.",
     )
+    in_force: InForce | None = None

@@ -329,6 +329,7 @@ BACK_MERGE_DUE = "BackMergeDue"
 BACK_MERGE_OVERDUE = "BackMergeOverdue"
 
 # Reasons of rule objects
+EDIT_INVALID = "EditInvalid"
 EFFECTIVE_IMMEDIATELY = "EffectiveImmediately"
 TRAIN_INSIDE_FREEZE = "TrainInsideFreeze"
 ENVIRONMENT_UNKNOWN = "EnvironmentUnknown"

@@ -26,7 +26,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.freezewindow import Exempt, Override, RRule, WallClock
 from lockflight.api.governance import RuleStatus
-from lockflight.api.restored import Restorable
+from lockflight.api.in_force import Versioned
 
 DEFAULT_LENGTH = "2w"
 DEFAULT_SPRINTS = 2
@@ -494,9 +494,12 @@ class ReleaseCalendarStatus(RuleStatus):
         (), description="Current or next period of each change window."
     )
     hotfixes: HotfixCount | None = Field(None, description="Hotfixes in production. Absent if there were none.")
+    in_use: bool | None = Field(
+        None, description="true: it cannot be deleted, because it is approved and approved environments follow it."
+    )
 
 
-class ReleaseCalendar(Restorable):
+class ReleaseCalendar(Versioned):
     """Sprints and release trains. In the operator's namespace all stacks can use it, elsewhere only its own."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]

@@ -29,7 +29,7 @@ from lockflight.api.common import (
     rules,
 )
 from lockflight.api.governance import ApprovedSpec
-from lockflight.api.restored import Restorable
+from lockflight.api.in_force import InForce, Versioned
 
 MOST_USES = 500
 """The maximum of ``maxUses``, and of the uses listed in status."""
@@ -143,9 +143,10 @@ class StandardChangeStatus(Schema):
         (), description="The latest 500 uses, oldest first."
     )
     used: int = Field(0, description="Total number of uses.")
+    in_force: InForce | None = None
 
 
-class StandardChange(Restorable):
+class StandardChange(Versioned):
     """A pre-approved type of change. In the operator's namespace, all stacks can use it."""
 
     api_version: Literal["lockflight.dev/v1alpha1"] = API_VERSION  # type: ignore[assignment]
@@ -153,3 +154,8 @@ class StandardChange(Restorable):
     metadata: Meta
     spec: StandardChangeSpec
     status: StandardChangeStatus = StandardChangeStatus.model_construct()
+
+    @staticmethod
+    def _spec_in_force(approved: StandardChangeSpec, written: StandardChangeSpec, /) -> StandardChangeSpec:
+        """An earlier end counts at once: that is how its owner suspends it."""
+        return approved.with_fields(valid_until=min(approved.valid_until, written.valid_until))

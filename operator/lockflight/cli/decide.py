@@ -12,6 +12,7 @@ import yaml
 
 from lockflight.api.common import Reason
 from lockflight.api.delegation import Delegation, DelegationSpec
+from lockflight.api.in_force import as_written
 from lockflight.api.kinds import (
     BY_NAME,
     CHANGE_REQUEST,
@@ -40,7 +41,7 @@ from lockflight.cli.options import (
     yes_option,
 )
 from lockflight.insight.decisions import Choice, comment_with_condition
-from lockflight.insight.views.rule import changed_settings
+from lockflight.insight.views.rule import changed_settings, describe_versions
 from lockflight.operations.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
@@ -336,7 +337,7 @@ _on_rule(
 _on_rule(
     "reject",
     "Rejected",
-    "Reject the current version of a rule. Gates that depend on it stay closed until it is edited.",
+    "Reject the current version of a rule. If that is an edit, the last approved version stays in force.",
 )
 _on_rule("withdraw", "Withdrawn", "Withdraw your approval of a rule.")
 
@@ -358,13 +359,17 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
                 f"{approval.role}: {approval.choice} by {approval.by or '?'}, generation {approval.generation or '?'}",
                 2,
             )
+        if versions := describe_versions(rule_object):
+            output.line(versions, 2)
         changes = changed_settings(rule_object) if status.approved_spec is not None else []
         if changes:
             output.line("changed since the last approved version:", 2)
             for change in changes:
                 output.line(str(change), 4)
             return
-        for text in yaml.safe_dump(rule_object.spec.dump(), sort_keys=False, allow_unicode=True).splitlines():
+        for text in yaml.safe_dump(
+            as_written(rule_object).spec.dump(), sort_keys=False, allow_unicode=True
+        ).splitlines():
             output.line(text, 2)
 
     return _subject(decider, matter, show)

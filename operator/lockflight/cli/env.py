@@ -17,6 +17,7 @@ from lockflight.cli.options import environment_argument, root_option
 from lockflight.cli.rights import RoleHolders
 from lockflight.cli.stack_objects import read_stack
 from lockflight.insight.stack_objects import StackObjects
+from lockflight.insight.views.rule import changed_settings, describe_versions
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
 from lockflight.policy.forecast.outlook import Outlook
 from lockflight.policy.promotion.decision import sign_offs
@@ -24,6 +25,7 @@ from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import NamedVerdict
 from lockflight.policy.upstream import find_passage
+from lockflight.workflow.gather.rule_lookup import calendar_of
 
 _PASSED, _MISSING, _UNKNOWN = "given", "missing", "not known"
 
@@ -40,7 +42,7 @@ def show(app: App, *, environment: str, release: str | None, root: str) -> None:
     With --release, evaluates the gates and shows what is still missing for that release. What you cannot read
     yourself is taken from the release's promotion, if there is one.
     """
-    get(app, Environment, environment)
+    own = get(app, Environment, environment)
     objects = read_stack(app, root)
     effective = objects.effective_environments.get(environment)
     if effective is None:
@@ -52,6 +54,10 @@ def show(app: App, *, environment: str, release: str | None, root: str) -> None:
         _item_rows(entry_requirements(effective), stands, RoleHolders(app)),
         _item_rows(exit_requirements(effective), stands, RoleHolders(app)),
     )
+    for rule in (effective.baseline, own, calendar_of(objects, app.namespace, effective)):
+        if rule is not None and (versions := describe_versions(rule)):
+            name = f"{rule.kind} {rule.metadata.namespace}/{rule.metadata.name}"
+            output.note(f"{name}: {versions}. The edit: {'; '.join(map(str, changed_settings(rule)))}")
     if app.as_data:
         content = {"environment": environment, "tier": effective.spec.tier.value, "inputs": inputs, "outputs": outputs}
         output.show_data(

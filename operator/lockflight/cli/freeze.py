@@ -156,7 +156,7 @@ def _check_environments(app: App, names: Sequence[str]) -> None:
 def lift(app: App, name: str, reason: str) -> None:
     """Lift a freeze permanently. Blocked promotions continue by themselves.
 
-    If the freeze has an override, it stays in force until those approvals are given for lifting it.
+    If the freeze has an override, or if rules need approval, it stays in force until lifting it is approved.
     """
     lifted, is_changed = lift_freeze(app, name, reason)
     window = parse(FreezeWindow, lifted)
@@ -164,18 +164,10 @@ def lift(app: App, name: str, reason: str) -> None:
         output.show_object(app, lifted, FREEZE_WINDOW.plural, "unchanged")
         _note_how_to_approve(app, name, window.status.missing_approvals or ())
         return
-    override, governance = window.spec.override, window.status.governance
-    result = "lifted"
-    if override:
-        result = f"will be lifted once approved by {_people(override.approvals)}"
-    elif governance:
-        result = "lifted, but that needs approval"
+    needs = approvals_for_lifting(window)
+    result = f"will be lifted once approved by {_people(needs)}" if needs else "lifted"
     output.show_object(app, lifted, FREEZE_WINDOW.plural, result)
-    if governance:
-        output.note(
-            f"! environments whose rules need approval are closed until {_people(governance.approvals)} approve this"
-        )
-    _note_how_to_approve(app, name, approvals_for_lifting(window))
+    _note_how_to_approve(app, name, needs)
     for other in still_covering(app, window):
         output.note(f"! {other} still covers the same, until {other.local_time(other.span.end)}")
 

@@ -18,6 +18,7 @@ from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import GROUP, STACK_LABEL, Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.in_force import as_written
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
@@ -253,13 +254,14 @@ def contradictions(sources: Sequence[Source]) -> Iterator[Finding]:
 
 
 def list_rules(app: App) -> list[Rule]:
-    """The rules of all namespaces. Raises CliError."""
-    return [
+    """The rules of all namespaces as they are written, approved or not. Raises CliError."""
+    rules: list[Rule] = [
         *list_all(app, Environment, None),
         *list_all(app, ReleaseCalendar, None),
         *list_all(app, FreezeWindow, None),
         *list_all(app, StandardChange, None),
     ]
+    return [as_written(rule) for rule in rules]
 
 
 def read_cluster(app: App) -> Source:

@@ -41,7 +41,7 @@ from lockflight.workflow.promotion.monitor import soaking_promotions
 from lockflight.workflow.promotion.reconcile import interrupt
 from lockflight.workflow.runtime import unreadable
 from lockflight.workflow.runtime.deps import Deps
-from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key, key_of
+from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key, key_of, version_in_force
 from lockflight.workflow.runtime.store import Store, is_open
 
 # Adds objects to the queue when the store changes.
@@ -232,7 +232,9 @@ def _waits_for_event(obj: AnyObject) -> bool:
 
 def _spec_changed(old: AnyObject | None, new: AnyObject | None) -> bool:
     """Whether the object was created or deleted, or its spec changed."""
-    return old is None or new is None or old.metadata.generation != new.metadata.generation
+    if old is None or new is None:
+        return True
+    return old.metadata.generation != new.metadata.generation or version_in_force(old) != version_in_force(new)
 
 
 def _started(old: AnyObject | None, new: AnyObject | None) -> bool:

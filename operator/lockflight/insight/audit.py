@@ -15,6 +15,7 @@ from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import (
     CHART_VALUES_KINDS,
     DELETED_RULE_KEY,
+    STAYS_IN_FORCE,
     Finding,
     Flaw,
     Head,
@@ -292,10 +293,22 @@ def records_of_change(records: Iterable[AuditRecord], namespace: str, change: st
 def rules_on(records: Iterable[AuditRecord], instant: datetime) -> tuple[AuditRecord, ...]:
     """The version of each rule object that was in force at ``instant``, by kind, namespace and name."""
     latest: dict[tuple[str, str, str], AuditRecord] = {}
-    for r in sorted(records, key=lambda r: (r.spec.stack, r.spec.sequence)):
-        if r.spec.action is AuditAction.RULES_CHANGED and r.spec.instant <= instant:
-            latest[r.spec.subject.kind, r.spec.subject.namespace, r.spec.subject.name] = r
+    for r in _versions_that_took_effect(records, instant):
+        latest[r.spec.subject.kind, r.spec.subject.namespace, r.spec.subject.name] = r
     return tuple(r for _, r in sorted(latest.items()) if r.spec.key != DELETED_RULE_KEY)
+
+
+def _versions_that_took_effect(records: Iterable[AuditRecord], instant: datetime) -> list[AuditRecord]:
+    """The records of rules until ``instant`` in their order, without the edits that were not approved by then."""
+    actions = (AuditAction.RULES_CHANGED, AuditAction.TOOK_EFFECT)
+    known = [r for r in records if r.spec.action in actions and r.spec.instant <= instant]
+    approved = {(r.spec.subject.uid, r.spec.key) for r in known if r.spec.action is AuditAction.TOOK_EFFECT}
+    return [
+        r
+        for r in sorted(known, key=lambda r: (r.spec.stack, r.spec.sequence))
+        if r.spec.action is AuditAction.RULES_CHANGED
+        and (STAYS_IN_FORCE not in r.spec.facts or (r.spec.subject.uid, r.spec.key) in approved)
+    ]
 
 
 _IN_FORCE: Final = "in force"
@@ -344,14 +357,18 @@ class RuleVersion:
 def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: datetime) -> RuleVersion:
     """The version in ``record`` as of ``instant``; ``records`` are those of the stack and of the operator."""
     spec = record.spec
-    generation = spec.facts.get("generation")
+    edits = _unapproved_edits(record, records, instant)
+    # An edit that undoes another one is the same version.
+    generations = {
+        each.get("generation") for each in (spec.facts, *edits) if each.get("spec") == spec.facts.get("spec")
+    }
     digest = _digest_with_identities(record, records, instant)
     decisions = [
         {**r.spec.facts, "by": r.spec.by, "decision": _DECISIONS[r.spec.action]}
         for r in records
         if r.spec.subject.uid == spec.subject.uid
         and r.spec.action in _DECISIONS
-        and r.spec.facts.get("generation") == generation
+        and r.spec.facts.get("generation") in generations
         and digest in (None, r.spec.facts.get("planDigest"))
         and r.spec.instant <= instant
     ]
@@ -361,16 +378,29 @@ def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: d
         for row in spec.facts.get("diff") or ()
         for change in field_changes(str(row["path"]), row.get("from"), row.get("to"))
     )
-    return RuleVersion(record, people, _state(record, decisions, _required(record, records, instant)), changes)
+    state = _state(record, decisions, _required(record, records, instant))
+    if edits and (latest := edits[-1].get("generation")) not in generations:
+        state += f"; version {latest} was not approved"
+    return RuleVersion(record, people, state, changes)
+
+
+def _unapproved_edits(
+    record: AuditRecord, records: Iterable[AuditRecord], instant: datetime
+) -> list[Mapping[str, Any]]:
+    """The facts of the edits that left the version in ``record`` in force, oldest first."""
+    version = record.spec.subject.uid, record.spec.facts.get("generation")
+    edits = (r.spec for r in records if STAYS_IN_FORCE in r.spec.facts and r.spec.instant <= instant)
+    own = (each.facts for each in edits if (each.subject.uid, each.facts[STAYS_IN_FORCE]) == version)
+    return sorted(own, key=lambda facts: facts["generation"])
 
 
 def _digest_with_identities(record: AuditRecord, records: Sequence[AuditRecord], instant: datetime) -> str | None:
     """The digest that approvals of a baseline need, if values of the chart changed during this version of it."""
-    version = record.spec.subject.uid, record.spec.facts.get("generation")
+    uid, generation = record.spec.subject.uid, record.spec.facts.get("generation", 0)
     in_force = rules_on((r for r in records if r.spec.subject.kind in CHART_VALUES_KINDS), instant)
     for values in sorted(in_force, key=lambda each: -each.spec.sequence):
         for baseline in values.spec.facts.get("baselines") or ():
-            if (baseline["uid"], baseline["generation"]) == version:
+            if baseline["uid"] == uid and baseline["generation"] >= generation:
                 return str(baseline["planDigest"])
     return None
 
@@ -396,9 +426,9 @@ def _state(record: AuditRecord, decisions: Sequence[Mapping[str, Any]], needs: M
 def _required(record: AuditRecord, records: Iterable[AuditRecord], instant: datetime) -> dict[str, int]:
     """The approvals that rules needed at that time, by role, from the governance of baselines and environments."""
     latest: dict[str, Mapping[str, Any]] = {}
-    for other in records:
+    for other in _versions_that_took_effect(records, instant):
         spec = other.spec
-        if spec.action is AuditAction.RULES_CHANGED and spec.subject.kind == "Environment" and spec.instant <= instant:
+        if spec.subject.kind == "Environment":
             latest[spec.subject.uid] = spec.facts.get("spec") or {}
     tier = (record.spec.facts.get("spec") or {}).get("tier")
     needs: dict[str, int] = {}

@@ -8,13 +8,23 @@ from typing import Final
 
 from pydantic import ValidationError
 
-from lockflight.api.common import Meta, RoleCount, Tier, listed
+from lockflight.api.common import Meta, Reason, RoleCount, Tier, listed
 from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import Exempt, FreezeWindow, FreezeWindowSpec, OnRunning, Override, Selector
+from lockflight.api.freezewindow import (
+    Exempt,
+    FreezeWindow,
+    FreezeWindowSpec,
+    OnRunning,
+    Override,
+    Selector,
+    versions_in_force,
+)
+from lockflight.api.in_force import as_written
 from lockflight.api.kinds import FREEZE_WINDOW, RELEASE
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.operations.errors import ForbiddenError
+from lockflight.insight.views.rule import rejection_of
+from lockflight.operations.errors import ForbiddenError, InputError
 from lockflight.operations.manifests import Manifest
 from lockflight.operations.objects import (
     edit_by_name,
@@ -70,7 +80,7 @@ def same_freeze(app: Session, spec: FreezeWindowSpec) -> FreezeWindow | None:
     with suppress(ForbiddenError):
         wanted = _meaning(FreezeWindow(metadata=Meta(name="planned", namespace=app.namespace), spec=spec), app.now())
         for freeze in list_all(app, FreezeWindow, app.namespace):
-            if wanted is not None and freeze.spec.lift is None and _meaning(freeze, app.now()) == wanted:
+            if wanted is not None and requested_lift(freeze) is None and _meaning(freeze, app.now()) == wanted:
                 return freeze
     return None
 
@@ -157,7 +167,7 @@ def still_covering(app: Session, freeze: FreezeWindow) -> list[ActiveFreeze]:
         for calendar in _calendars(app, environments):
             others |= {each.metadata.uid: each for each in critical_freezes(calendar, at)}
     others.pop(freeze_key(freeze), None)
-    spans = ((other, _next_span(other, at)) for other in others.values() if not is_lifted(other))
+    spans = ((other, _next_span(other, at)) for other in versions_in_force(others.values()) if not is_lifted(other))
     return [
         ActiveFreeze(other, its_span)
         for other, its_span in spans
@@ -189,11 +199,20 @@ def approvals_for_lifting(freeze: FreezeWindow) -> tuple[RoleCount, ...]:
     return merge_role_counts([each.approvals for each in (freeze.spec.override, freeze.status.governance) if each])
 
 
+def requested_lift(freeze: FreezeWindow) -> Reason | None:
+    """The lift that has ended the freeze, or that waits for approval. After a rejection, people can ask again."""
+    return freeze.spec.lift if rejection_of(freeze) else as_written(freeze).spec.lift
+
+
 def lift_freeze(app: Session, name: str, reason: str) -> tuple[Manifest, bool]:
-    """Lift a freeze or, if it has an override, ask for that. Also returns False if somebody has done so already."""
+    """Lift a freeze or, if that needs approval, ask for that. Also returns False if somebody has done so already."""
     manifest = app.api.get(FREEZE_WINDOW, app.namespace, name)
-    if parse(app, FreezeWindow, manifest).spec.lift:
+    freeze = parse(app, FreezeWindow, manifest)
+    if requested_lift(freeze):
         return manifest, False
+    if (rejected := as_written(freeze).spec.lift) and rejected.reason == reason:
+        msg = "a lift with this reason was rejected: give another reason"
+        raise InputError(msg, field="lift")
     return edit_by_name(app, FREEZE_WINDOW, manifest, {"lift": {"reason": reason}}), True
 
 

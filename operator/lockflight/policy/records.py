@@ -15,7 +15,8 @@ from lockflight.api.change_records import Review, Submission
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import GROUP, Decision, Meta, Schema, find
 from lockflight.api.deployer import ToolStatus
-from lockflight.api.kinds import Living
+from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.kinds import Living, Rule
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, VerificationStatus
 from lockflight.api.reasons import APPROVED, HELD, READY, SUCCEEDED
 from lockflight.api.release import Release
@@ -367,9 +368,22 @@ def ended_at(obj: Promotion | ChangeRequest) -> datetime | None:
 
 
 def rule_entries(rule: Living) -> Iterator[AuditEntry]:
-    """The audit entries for approvals of a rule object."""
-    for index, entry in enumerate(getattr(rule.status, "approvals", ())):
-        yield _decision(audit_subject(rule), "approvals", index, entry)
+    """The audit entries for approvals of a rule object, and for the edit that they have put in force."""
+    if not isinstance(rule, Rule):
+        return
+    subject, approvals, in_force = audit_subject(rule), rule.status.approvals, rule.status.in_force
+    for index, entry in enumerate(approvals):
+        yield _decision(subject, "approvals", index, entry)
+    if in_force is not None and in_force.replaces is not None:
+        facts = {
+            "generation": in_force.generation,
+            "planDigest": in_force.plan_digest,
+            "replaces": in_force.replaces,
+            "approvedBy": [entry.by for index, entry in enumerate(approvals) if index in in_force.approvals],
+            "spec": rule.spec.dump() if isinstance(rule, FreezeWindow) else None,
+        }
+        key = f"generation/{in_force.generation}"
+        yield AuditEntry(AuditAction.TOOK_EFFECT, subject, key=key, facts=_without_empty_values(facts))
 
 
 def _result(row: VerificationStatus) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, RiskLevel, RoleCount
 from lockflight.api.environment import Environment
+from lockflight.api.in_force import as_approved
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
 from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.promotion import Promotion
@@ -115,7 +116,7 @@ def basis_of(app: PageSession, release: Release, target: Environment, changes: S
     """What is deployed, what it replaces, under which rules and plans, and the objects of the dry run."""
     running = [t for t in target.status.targets if t.application == release.spec.application]
     return [
-        [release.metadata.uid, release.status.digest, target.metadata.uid, target.metadata.generation],
+        [release.metadata.uid, release.status.digest, target.metadata.uid, as_approved(target).metadata.generation],
         sorted(t.promotion_uid for t in running),
         [(c.metadata.uid, c.metadata.generation, c.status.plan_digest) for c in changes],
         [(write.kind.name, write.name) for write in app.api.writes],

@@ -20,6 +20,7 @@ from lockflight.api.release import Release
 from lockflight.insight.views.board import ordered
 from lockflight.insight.views.headline import change_waited_for
 from lockflight.operations.change_states import REQUESTER, why_not_answerable, why_not_cancelable, why_not_editable
+from lockflight.operations.freezes import requested_lift
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.promotion.canaries.requests import paused_canaries
@@ -266,7 +267,7 @@ async def for_obstacles(visit: Visit, change: ChangeRequest) -> list[Offer]:
 async def for_freeze(visit: Visit, freeze: FreezeWindow) -> list[Offer]:
     """For a freeze that is in force or still to come: lift it. Raises PortError."""
     namespace, name = freeze.metadata.namespace, freeze.metadata.name
-    if freeze.spec.lift is not None or freeze.status.phase in (FreezePhase.ENDED, FreezePhase.LIFTED):
+    if requested_lift(freeze) is not None or freeze.status.phase in (FreezePhase.ENDED, FreezePhase.LIFTED):
         return []
     rights = [Right(verb, FREEZE_WINDOW.plural, namespace, name) for verb in ("patch", "lift", "govern")]
     verbs = {right.verb for right in await visit.person.may_each(rights)}

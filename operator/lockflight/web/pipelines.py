@@ -7,7 +7,7 @@ from datetime import datetime
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views.board import PromotionOverview, archive_problems
 from lockflight.insight.views.pipeline import Freeze, Pipeline
@@ -25,7 +25,8 @@ def pipeline_of(visit: Visit, objects: ReadableObjects, name: str) -> Pipeline |
     if stack is None:
         return None
     namespaces = (name, visit.site.root)
-    declared = [Freeze(f, f.status.active.end) for f in objects.all(FreezeWindow, namespaces) if f.status.active]
+    versions = versions_in_force(objects.all(FreezeWindow, namespaces))
+    declared = [Freeze(f, f.status.active.end) for f in versions if f.status.active]
     has_dates = any(calendar.spec.critical_dates for calendar in objects.all(ReleaseCalendar, namespaces))
     freezes = {
         e.metadata.name: [*declared, *(_critical_dates(objects, e, now) if has_dates else ())]

@@ -20,6 +20,7 @@ from lockflight.api.common import (
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import AccessLevel, Program, SubjectAccess
 from lockflight.api.identities import NO_IDENTITIES
+from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.access.grants import (
@@ -29,13 +30,14 @@ from lockflight.policy.access.grants import (
     is_managed_binding,
     permanent_grants,
     role_binding,
+    without_revoked,
 )
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import HIGHEST_LEVEL, is_cluster_component, operations_subjects
 from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.environments.configuration import pending_condition
-from lockflight.policy.environments.effective import baseline_problems, upstream_environments
+from lockflight.policy.environments.effective import baseline_problems, merge_baseline, upstream_environments
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
 from lockflight.policy.environments.waves import removed_targets
@@ -354,6 +356,10 @@ async def _declared_bindings(
     if effective.spec.retired:
         return timed, True, next_change
     grants = permanent_grants(effective.spec.access or ())
+    if has_edit(environment) or has_edit(effective.baseline):
+        # Revoking access needs no approval.
+        edited = merge_baseline(as_written(environment), as_written(effective.baseline), ())
+        grants = without_revoked(grants, permanent_grants(edited.spec.access or ()))
     counts = not effective.problems and await rule_objects.environment_rules_approved(deps, environment, effective)
     return (*grants, *timed), counts, next_change
 

@@ -154,7 +154,7 @@ async def set_promotable_condition(
 
 def _promotable_inputs(release: Release, environments: Mapping[str, Environment]) -> int:
     """Changes with what the obstacles depend on. One of gate Binding may end when another release runs there."""
-    rules = sorted((e.metadata.uid, e.metadata.generation) for e in environments.values())
+    rules = sorted((e.metadata.uid, e.metadata.generation, e.status.in_force) for e in environments.values())
     closed = {name for each in release.status.obstacles if each.gate == reasons.BINDING for name in each.environments}
     targets = (each for name in sorted(closed & environments.keys()) for each in environments[name].status.targets)
     running = [each.release for each in targets if each.application == release.spec.application]

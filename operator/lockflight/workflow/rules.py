@@ -1,6 +1,6 @@
 """Reconcile the objects that hold rules: FreezeWindow, ReleaseCalendar, StandardChange, and Delegation.
 
-Gates use their spec, not the status that is written here.
+Gates use the spec of the version in force, not the phases and times that are written here.
 """
 
 from collections.abc import Sequence
@@ -12,7 +12,8 @@ from lockflight.api.change_records import first_seen
 from lockflight.api.common import Condition, Tier, condition, find, listed, merge
 from lockflight.api.delegation import Delegation, DelegationPhase
 from lockflight.api.environment import Environment, StandardControl
-from lockflight.api.freezewindow import FreezePhase, FreezeWindow, Occurrence, OnRunning
+from lockflight.api.freezewindow import FreezePhase, FreezeWindow, Occurrence, OnRunning, versions_in_force
+from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import (
@@ -24,7 +25,12 @@ from lockflight.api.releasecalendar import (
     SprintStatus,
 )
 from lockflight.api.standardchange import MOST_USES, StandardChange
-from lockflight.policy.approvals.decisions import how_to_approve, pattern_approvals
+from lockflight.policy.approvals.decisions import (
+    how_to_approve,
+    new_pattern_approvals,
+    pattern_approvals,
+    separates_catalog,
+)
 from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.calendar import trains
 from lockflight.policy.calendar.boarding import calendar_key
@@ -44,13 +50,16 @@ from lockflight.policy.calendar.windows import FOREVER, change_window_around, cr
 from lockflight.policy.changes.hotfix import count_hotfixes
 from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER, check_standard_change, merge_standard_rules
-from lockflight.policy.gates.rules import last_approved_spec
+from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.rule_objects import (
     ask_rights,
     calendar_of,
+    decide_version,
     freeze_or_calendar_approvals,
+    governed_environments,
+    has_unreadable_environment,
     lift_approved,
     uses_of,
 )
@@ -61,6 +70,13 @@ from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import write_status
 
 _MAX_LISTED = 64
+_STRICTEST_FIRST = (
+    FreezePhase.INVALID,
+    FreezePhase.ACTIVE,
+    FreezePhase.UPCOMING,
+    FreezePhase.ENDED,
+    FreezePhase.LIFTED,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,11 +90,15 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
     """Reconcile once; returns when the status next changes. Raises PortError."""
     now, generation = deps.clock.now(), freeze.metadata.generation
     freeze = await _lift_if_approved(deps, freeze)
-    state = _current_state(freeze, now)
-    if state.phase is FreezePhase.ACTIVE and freeze.spec.on_running is OnRunning.ABORT:
+    states = [(version, _current_state(version, now)) for version in versions_in_force([freeze])]
+    state = min((each for _, each in states), key=_strictness)
+    if any(each.phase is FreezePhase.ACTIVE and version.spec.on_running is OnRunning.ABORT for version, each in states):
         await _abort_running(deps, freeze, now)
-    selected, unknown = _selected_environments(deps, freeze), _unknown_environments(deps, freeze)
+    selected = tuple(sorted({name for version, _ in states for name in _selected_environments(deps, version)}))
+    unknown = _unknown_environments(deps, states[-1][0])
     reason, message = state.phase.value, state.message
+    if freeze.spec.lift is None and (lift := as_written(freeze).spec.lift) is not None:
+        message += f"; lifting it ({lift.reason}) is not approved: see condition Approved"
     if state.phase is not FreezePhase.INVALID and unknown:
         reason, message = reasons.ENVIRONMENT_UNKNOWN, unknown
     elif state.phase is not FreezePhase.INVALID and not selected:
@@ -88,7 +108,7 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
     if unknown:
         _warn_of_invalid_freeze(deps, freeze, ready)
     frozen = trains_frozen_condition(freeze, _frozen_trains(deps, freeze, now), freeze.status.conditions, now)
-    transition = _next_transition(state, now)
+    transition = min(filter(None, (_next_transition(each, now) for _, each in states)), default=None)
     approvals, approved = await freeze_or_calendar_approvals(deps, freeze)
     status = freeze.status.with_fields(
         **(
@@ -106,7 +126,7 @@ async def reconcile_freeze(deps: Deps, freeze: FreezeWindow) -> datetime | None:
         )
     )
     await write_status(deps, freeze, status)
-    if approvals_to_lift(freeze) and freeze.status.approvals:
+    if approvals_to_lift(as_written(freeze)) and freeze.status.approvals:
         # No event reports that an approver was granted the permission.
         next_check = now + deps.options.plan_retry
         return min(next_check, transition) if transition else next_check
@@ -140,6 +160,13 @@ def _current_state(freeze: FreezeWindow, now: datetime) -> _FreezeState:
         )
     phase = FreezePhase.UPCOMING if nearest.next is not None else FreezePhase.ENDED
     return _FreezeState(phase, nearest, f"{freeze.spec.reason}{waits}")
+
+
+def _strictness(state: _FreezeState) -> tuple[int, float]:
+    """Sorts first what applies now and ends last, then what begins first."""
+    current, next_span = state.around
+    time = -current.end.timestamp() if current else next_span.start.timestamp() if next_span else 0
+    return _STRICTEST_FIRST.index(state.phase), time
 
 
 def _next_transition(state: _FreezeState, now: datetime) -> datetime | None:
@@ -269,7 +296,8 @@ async def reconcile_calendar(deps: Deps, calendar: ReleaseCalendar) -> datetime 
     hotfixes = deps.store.by_index(Release, Index.HOTFIXES_OF_CALENDAR, None, calendar_key(calendar))
     calendar_status = calendar_status.with_fields(hotfixes=count_hotfixes(calendar, hotfixes))
     ready_condition = condition(reasons.READY, ready, reason, message, generation=generation, now=now)
-    approvals, approved = await freeze_or_calendar_approvals(deps, calendar)
+    approvals, approved = await freeze_or_calendar_approvals(deps, calendar, _problem_of_edit(calendar, now))
+    approvals["in_use"] = (approvals["in_force"] is not None and _is_followed(deps, calendar)) or None
     trains_frozen = trains_frozen_condition(
         calendar, [describe_frozen_train(row, calendar) for row in frozen], calendar.status.conditions, now
     )
@@ -278,6 +306,26 @@ async def reconcile_calendar(deps: Deps, calendar: ReleaseCalendar) -> datetime 
     await write_status(deps, calendar, status)
     _warn_of_frozen_trains(deps, calendar, trains_frozen)
     return next_check
+
+
+def _problem_of_edit(calendar: ReleaseCalendar, now: datetime) -> str:
+    """Why the edit that waits would stop all trains; empty if there is none, or if it is valid."""
+    try:
+        if has_edit(calendar):
+            _sprints_trains_and_meeting(as_written(calendar), now)
+            _freezes_and_windows(as_written(calendar), now)
+    except InvalidTime as error:
+        return str(error)
+    return ""
+
+
+def _is_followed(deps: Deps, calendar: ReleaseCalendar) -> bool:
+    """Whether the approved rules of an environment name the calendar."""
+    if calendar.status.in_use and has_unreadable_environment(deps, calendar):
+        return True
+    approved = (each for each in governed_environments(deps, calendar) if each.status.in_force is not None)
+    followed = (calendar_of(deps, each.metadata.namespace, effective_environment(deps, each)) for each in approved)
+    return any(each is not None and each.metadata.uid == calendar.metadata.uid for each in followed)
 
 
 def trains_frozen_condition(
@@ -364,20 +412,32 @@ def _period(name: str, spans: NearestSpans) -> Period:
 async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> datetime | None:
     """Reconcile once; returns when it expires. Raises PortError."""
     now, generation = deps.clock.now(), standard.metadata.generation
-    rule = _combined_rule(deps, standard)
-    uses = uses_of(deps, standard)
-    needs = rule.catalog if rule else ()
+    written, uses = as_written(standard), uses_of(deps, standard)
+    environments = _environments_of(deps, standard)
+    # An edit also concerns the environments that it adds.
+    concerned = [*environments, *(_environments_of(deps, written) if has_edit(standard) else ())]
+    rule, rule_for_edit = _combined_rule(environments), _combined_rule(concerned)
+    needs = rule_for_edit.catalog if rule_for_edit else ()
+    ballot = new_pattern_approvals(written, needs)
+    everywhere = new_pattern_approvals(written, needs, *(stack for stack, each in concerned if separates_catalog(each)))
+    versions = await decide_version(deps, standard, ballot, everywhere)
+    count = count_in_force = versions.count
+    if versions.edit_waits:
+        approved = pattern_approvals(standard, rule.catalog if rule else ())
+        count_in_force = approved.count(await ask_rights(deps, approved.questions(), fresh=False))
     suspend_after = (rule.suspend_after_failures if rule else None) or DEFAULT_SUSPEND_AFTER
-    ballot = pattern_approvals(standard, needs)
-    count = ballot.count(await ask_rights(deps, ballot.questions(), fresh=False))
-    verdict = check_standard_change(standard, count, suspend_after, uses, now)
+    verdict = check_standard_change(standard, count_in_force, suspend_after, uses, now)
     reason, message = reasons.APPROVED if verdict.open else verdict.reason, verdict.message
     if rule is None:
         reason = reasons.NO_APPROVAL_RULE
         message = "none of the environments it names has changeControl.standard, so it has no effect"
-    ready = verdict.open and rule is not None
+    ready, approval = verdict.open and rule is not None, (reason, message)
+    if versions.edit_waits and versions.in_force is not None:
+        edit = check_standard_change(written, count, suspend_after, uses, now)
+        stays = f"; until then, version {versions.in_force.generation} stays in force" if ready else ""
+        approval = edit.reason, edit.message + stays
     conditions = [
-        condition(reasons.APPROVED, count.complete or None, reason, message, generation=generation, now=now),
+        condition(reasons.APPROVED, count.complete or None, *approval, generation=generation, now=now),
         condition(reasons.READY, ready, reason, message, generation=generation, now=now),
     ]
     new = len({use.promotion_uid for use in uses} - {use.promotion_uid for use in standard.status.uses})
@@ -392,9 +452,8 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
         how_to_approve=how_to_approve(standard, needs[0].role, ballot.plan_digest)
         if needs and not count.complete
         else None,
-        approved_spec=last_approved_spec(standard, standard.status.approved_spec, approved=count.complete)
-        if needs
-        else None,
+        approved_spec=versions.approved_spec,
+        in_force=versions.in_force,
         uses=uses[-MOST_USES:],
         used=standard.status.used + new,
     )
@@ -405,15 +464,19 @@ async def reconcile_standard_change(deps: Deps, standard: StandardChange) -> dat
     return verdict.retry_at
 
 
-def _combined_rule(deps: Deps, standard: StandardChange) -> StandardControl | None:
-    """The combined rules of all environments in its pattern; None if none of them accepts standard changes."""
+def _environments_of(deps: Deps, standard: StandardChange) -> list[tuple[str, EffectiveEnvironment]]:
+    """The environments in its pattern, each with its stack."""
     root = standard.metadata.namespace == deps.options.root_namespace
-    environments = [
-        e
+    return [
+        (e.metadata.namespace, effective_environment(deps, e))
         for e in deps.store.list(Environment, None if root else standard.metadata.namespace)
         if e.metadata.name in standard.spec.pattern.environments and e.metadata.namespace != deps.options.root_namespace
     ]
-    controls = (effective_environment(deps, e).spec.change_control for e in environments)
+
+
+def _combined_rule(environments: Sequence[tuple[str, EffectiveEnvironment]]) -> StandardControl | None:
+    """The combined rules of the environments; None if none of them accepts standard changes."""
+    controls = (effective.spec.change_control for _, effective in environments)
     return merge_standard_rules([control.standard for control in controls if control and control.standard])
 
 

@@ -8,6 +8,7 @@ Act = Callable[[World, str], object]
 Tries = tuple[tuple[str, str, Act], ...]
 
 BOARD = {"approvals": [{"role": "cab", "count": 2}]}
+IN_FORCE = {"generation": 1, "planDigest": digest("the plan"), "approvals": [0, 1]}
 EDITS = {
     "environments": {"soak": "1h"},
     "freezewindows": {"reason": "Year end, again"},
@@ -101,6 +102,8 @@ _ENVIRONMENTS: dict[str, Tries] = {
     "in status, people can only write": (
         ("an environment declared empty", "admin", _status("environments", targets=[], observedGeneration=9)),
         ("governance declared gone", "alice", _status("environments", governance=None, planDigest=None)),
+        ("an edit declared in force", "alice", _status("environments", inForce=IN_FORCE)),
+        ("another spec declared approved", "alice", _status("environments", approvedSpec="{}")),
     ),
 }
 _FREEZES: dict[str, Tries] = {
@@ -136,6 +139,9 @@ _ESCAPES: dict[str, Tries] = {
     "get that approved, then delete it": (
         ("deleting a freeze that may still hold", "gov", _delete("freezewindows", phase="Active")),
         ("deleting a freeze whose shortening nobody approved", "gov", _delete("freezewindows", phase="Ended")),
+    ),
+    "then delete the calendar": (
+        ("deleting a calendar that approved rules follow", "gov", _delete("releasecalendars", inUse=True)),
     ),
 }
 

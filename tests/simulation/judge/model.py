@@ -279,6 +279,8 @@ class Model:
     def __init__(self, rules: Rules) -> None:
         self.rules = rules
         self.rules_are_approved = not rules.governed
+        self.edited_rules: Rules | None = None
+        """An edit that waits for approval. Until then, ``rules`` stay in force."""
         self.releases: dict[str, Release] = {}
         self.changes: dict[str, Change] = {}
         self.promotions: dict[str, Promotion] = {}

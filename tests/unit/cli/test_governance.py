@@ -1,5 +1,6 @@
 """`change create` and `freeze`."""
 
+import json
 from typing import Any
 
 import pytest
@@ -157,9 +158,9 @@ def test_a_lifted_freeze_keeps_its_reason() -> None:
     ("options", "is_governed", "said", "roles"),
     [
         ((), False, "f lifted", []),
-        ((), True, "f lifted, but that needs approval", ["cab"]),
+        ((), True, "f will be lifted once approved by 2 cab", ["cab"]),
         (("--override", "cto"), False, "f will be lifted once approved by 1 cto", ["cto"]),
-        (("--override", "cto"), True, "f will be lifted once approved by 1 cto", ["cab", "cto"]),
+        (("--override", "cto"), True, "f will be lifted once approved by 1 cto, 2 cab", ["cab", "cto"]),
     ],
 )
 def test_a_lift_says_who_has_to_approve_it_and_how(
@@ -171,8 +172,24 @@ def test_a_lift_says_who_has_to_approve_it_and_how(
         _only(api)["status"] = {"governance": {"approvals": [{"role": "cab", "count": 2}]}}
     result = run(api, "freeze", "lift", "f", "--reason", "over")
     assert result.stdout.endswith(f"{said}\n")
-    assert ("are closed until 2 cab approve this" in result.stderr) is is_governed
     command = "lockflight -n payments rule approve lffw/f --role "
     assert sorted(line.partition(command)[2] for line in result.stderr.splitlines() if command in line) == roles
     _only(api)["status"] = {"missingApprovals": [{"role": "cab", "count": 1}]}
     assert f"{command}cab" in run(api, "freeze", "lift", "f", "--reason", "again").stderr
+
+
+def test_a_rejected_lift_can_be_asked_for_again_with_another_reason() -> None:
+    api, digest = FakeApi(), "sha256:" + "a" * 64
+    run(api, *NOW_, "--name", "f")
+    approved = json.dumps(_only(api)["spec"])
+    run(api, "freeze", "lift", "f", "--reason", "over")
+    _only(api)["metadata"]["generation"] = 2
+    in_force = {"generation": 1, "planDigest": "sha256:" + "b" * 64}
+    _only(api)["status"] = {"planDigest": digest, "inForce": in_force, "approvedSpec": approved}
+    assert run(api, "freeze", "lift", "f", "--reason", "really").stdout.endswith("unchanged\n")
+
+    rejection = {"role": "cab", "decision": "Rejected", "by": "bob", "generation": 2, "planDigest": digest}
+    _only(api)["status"]["approvals"] = [rejection]
+    assert "give another reason" in run(api, "freeze", "lift", "f", "--reason", "over").stderr
+    run(api, "freeze", "lift", "f", "--reason", "really")
+    assert _only(api)["spec"]["lift"] == {"reason": "really"}

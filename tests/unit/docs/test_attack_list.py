@@ -46,7 +46,7 @@ LIST: dict[str, tuple[str, ...]] = {
         "test_changed_configuration_voids_the_approvals",
         "test_an_image_swapped_by_an_environments_values_is_refused",
         "test_the_plan_includes_the_rules_but_not_the_title",
-        "test_an_edited_rule_closes_the_gate_until_it_is_approved",
+        "test_an_edit_of_who_approves_emergencies_lets_nobody_else_approve",
     ),
     "re-using an approval": (
         "test_a_finished_promotion_uses_up_the_approval",

@@ -1,4 +1,7 @@
-"""Gate Rules: edited rules apply only once approved by people who cannot deliver releases."""
+"""Gate Rules: edited rules apply only once approved by people who cannot deliver releases.
+
+No rule here has ``status.inForce``, as before the operator has sealed a first approval.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -115,7 +118,7 @@ def test_missing_approvals_are_listed_with_the_command_to_approve() -> None:
         ("a freeze", governed(freezes=(freeze(generation=2),))),
     ],
 )
-def test_an_edited_rule_closes_the_gate_until_it_is_approved(name: str, s: Snapshot) -> None:
+def test_without_a_version_in_force_an_edit_closes_the_gate(name: str, s: Snapshot) -> None:
     assert rules(s).reason == "RuleApprovalsMissing", name
 
 
@@ -235,7 +238,7 @@ def test_approvers_of_a_standard_change_cannot_deliver_releases() -> None:
     assert "may create" not in str(_pattern(governed(**given)))
 
 
-def test_approval_of_a_standard_change_ends_when_the_approver_loses_the_role() -> None:
+def test_an_unsealed_approval_of_a_standard_change_ends_when_the_approver_loses_the_role() -> None:
     s = world(
         environment=WITH_CATALOG, standard_change=standard("alice@example", "bob@example"), rights=Answers(left=STACK)
     )

@@ -127,7 +127,8 @@ class AtTheBank(Clock):
         (HOLD, [["hold", "payments-2.4.1", "--reason=A defect"]]),
         ("/resume/payments/payments-2.2.0", [["unhold", "payments-2.2.0"]]),
         ("/freeze?stack=payments",
-         [["freeze", "now", "--reason=Year end", "--tier=Production", "--time-zone=Europe/Berlin"]]),
+         [["freeze", "now", "--reason=Year end", "--tier=Production", "--time-zone=Europe/Berlin",
+           "--exempt=Emergency"]]),
         (LIFT, [["freeze", "lift", "audit", "--reason=They have left"]]),
     ],
 )  # fmt: skip
@@ -314,9 +315,9 @@ async def test_lifting_a_governed_freeze_says_that_it_needs_approval(api: KubeAp
     freeze["status"]["governance"] = {"approvals": [{"role": "cab", "count": 2}]}
     api.put(freeze)
     text = (await show(jo, LIFT)).text
-    assert "Lifting needs approval. Until then, environments whose rules need approval are closed." in text
+    assert "Lifting needs approval. Until then, the freeze stays in force." in text
     assert "lockflight -n ledger rule approve lffw/audit --role cab" in text
-    assert "closed until that is approved" in (await show(jo, "/calendar?sent=lifted-unapproved")).text
+    assert "stays in force until lifting it is approved" in (await show(jo, "/calendar?sent=lifting")).text
 
 
 async def test_actions_are_offered_only_to_those_who_may_take_them(opened: Open) -> None:

@@ -105,3 +105,11 @@ async def test_whoever_started_a_deployment_is_not_offered_to_sign_it_off(api: K
 async def test_a_rule_waits_for_those_who_can_approve_it(api: KubeApi, opened: Open, who: str) -> None:
     api.put(rule("Environment"))
     assert ("Approve Minimum rules for tier Production" in await text(await opened(who), "/")) == (who == "alice")
+
+
+async def test_the_page_of_an_edited_rule_shows_both_versions(api: KubeApi, opened: Open) -> None:
+    api.put(rule("Environment", inForce={"generation": 1, "planDigest": digest("production 1")}))
+    page = await (await (await opened("alice")).get(BASE + path_of("Environment"))).text()
+    assert "Version 1 stays in force until version 2 is approved." in page
+    assert '"In force">2 from cab' in page
+    assert '"This version"><strong>1 from cab' in page

@@ -102,6 +102,7 @@ spec:
                 - Scanned
                 - Waived
                 - SourceRead
+                - TookEffect
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -21,6 +21,7 @@ spec:
       resources:
       - environments
       - freezewindows
+      - releasecalendars
   matchConditions:
   - name: unless-restoring
     expression: |-
@@ -43,6 +44,9 @@ spec:
   - name: freeze
     expression: |-
       request.resource.resource == 'freezewindows'
+  - name: calendar
+    expression: |-
+      request.resource.resource == 'releasecalendars'
   - name: status
     expression: oldObject.?status.orValue({})
   - name: governed
@@ -64,7 +68,11 @@ spec:
         && c.?observedGeneration.orValue(0) == oldObject.metadata.generation
       )
   validations:
-  - expression: variables.collector || variables.freeze || !(variables.governed || variables.approved)
+  - expression: |-
+      variables.collector
+      || variables.freeze
+      || variables.calendar
+      || !(variables.governed || variables.approved)
     messageExpression: |-
       'baseline ' + variables.name
       + ' requires approvals: remove spec.governance, get that edit approved, then delete the baseline'
@@ -87,6 +95,12 @@ spec:
     messageExpression: |-
       'freeze ' + variables.name + ' may still apply: lift it with lockflight -n ' + request.namespace
       + ' freeze lift ' + variables.name + ' --reason WHY, get that approved, then delete it'
+    message: refused by lockflight-governance
+    reason: Forbidden
+  - expression: variables.collector || !variables.calendar || !variables.status.?inUse.orValue(false)
+    messageExpression: |-
+      'approved environments follow calendar ' + variables.name
+      + ': change their spec.calendarRef, get that edit approved, then delete the calendar'
     message: refused by lockflight-governance
     reason: Forbidden
 ---

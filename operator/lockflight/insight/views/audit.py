@@ -470,6 +470,8 @@ def _what_was_decided(record: AuditRecord) -> str:
         case AuditAction.SOURCE_READ:
             reading = facts.get("reading") or {}
             return f"{facts.get('release')}: commit {reading.get('revision')} of {reading.get('repository')}"
+        case AuditAction.TOOK_EFFECT:
+            return f"version {facts.get('generation')} replaces version {facts.get('replaces')}"
         case AuditAction.RELEASE_REJECTED:
             return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:

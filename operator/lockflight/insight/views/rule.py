@@ -8,8 +8,12 @@ from typing import Any, Final, get_args
 
 from pydantic import BaseModel
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import Approval
+from lockflight.api.common import find
 from lockflight.api.environment import Environment
+from lockflight.api.freezewindow import FreezeWindow, versions_in_force
+from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.kinds import Rule
 from lockflight.api.standardchange import StandardChange
 
@@ -82,7 +86,7 @@ class Setting:
 def rule_title(rule: Rule, root: str) -> str:
     """Such as "Freeze year-end". ``root`` is the operator's namespace."""
     if isinstance(rule, StandardChange):
-        return f"{_KINDS[rule.kind]}: {rule.spec.title}"
+        return f"{_KINDS[rule.kind]}: {as_written(rule).spec.title}"
     if isinstance(rule, Environment) and rule.metadata.namespace == root:
         return f"Minimum rules for tier {rule.spec.tier.value}"
     return f"{_KINDS[rule.kind]} {rule.metadata.name}"
@@ -95,6 +99,22 @@ def rejection_of(rule: Rule) -> Approval | None:
     return next((each for each in entries if (each.decision, each.generation, each.plan_digest) == current), None)
 
 
+def describe_versions(rule: Rule) -> str | None:
+    """Which version is in force, and what became of the edit after it; None if there is no such edit."""
+    in_force, generation = rule.status.in_force, rule.metadata.generation
+    is_processed = rule.status.observed_generation == generation
+    if in_force is None or not has_edit(rule) or (is_processed and rule.status.plan_digest == in_force.plan_digest):
+        return None
+    stays, approved = f"version {in_force.generation} stays in force", find(rule.status.conditions, reasons.APPROVED)
+    if rejection := rejection_of(rule):
+        return f"{stays}, because {rejection.by} has rejected version {generation}"
+    if is_processed and approved is not None and approved.reason == reasons.EDIT_INVALID:
+        return approved.message
+    is_applied_too = isinstance(rule, FreezeWindow) and len(tuple(versions_in_force([rule]))) > 1
+    both = ", and whatever either of them freezes is frozen" if is_applied_too else ""
+    return f"{stays} until version {generation} is approved{both}"
+
+
 def changed_settings(rule: Rule) -> list[Setting]:
     """What differs from the last approved version; everything if there is none."""
     # What an approval would cover. For a baseline, that is more than its spec.
@@ -102,7 +122,7 @@ def changed_settings(rule: Rule) -> list[Setting]:
 
     content = last_approved_spec(rule, None, approved=True, digest=rule.status.plan_digest)
     old, new = json.loads(rule.status.approved_spec or "{}"), json.loads(content or "{}")
-    order = list(rule.spec.dump())
+    order = list(as_written(rule).spec.dump())
     differences = sorted(
         _differences(old, new, ()), key=lambda each: order.index(each[0][0]) if each[0][0] in order else len(order)
     )

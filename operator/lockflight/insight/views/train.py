@@ -16,6 +16,7 @@ from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.reasons import CADENCE, SUCCEEDED
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
+from lockflight.insight.views.rule import describe_versions
 from lockflight.insight.views.train_tasks import Task, TrainTasks
 from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
@@ -257,10 +258,11 @@ def train_view(
 def _unapproved(calendar: ReleaseCalendar) -> str | None:
     if calendar.status.how_to_approve is None:
         return None
-    return (
-        f"calendar {calendar_key(calendar)} was changed and is not approved yet ({calendar.status.approvals_summary}): "
+    effect = describe_versions(calendar) or (
         "until then, releases keep their trains, and nothing starts in environments whose rules need approval"
     )
+    summary = calendar.status.approvals_summary
+    return f"calendar {calendar_key(calendar)} was changed and is not approved yet ({summary}): {effect}"
 
 
 def _passengers(

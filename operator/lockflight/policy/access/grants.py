@@ -68,6 +68,16 @@ def permanent_grants(access: Iterable[Access]) -> tuple[Grant, ...]:
     )
 
 
+def without_revoked(grants: Iterable[Grant], edited: Sequence[Grant]) -> tuple[Grant, ...]:
+    """``grants`` without the subjects to which an edit gives less access, or none."""
+
+    def remaining(grant: Grant) -> Grant:
+        kept = {subject for each in edited if each.level.rank >= grant.level.rank for subject in each.subjects}
+        return Grant(grant.level, grant.subjects & kept)
+
+    return tuple(grant for grant in map(remaining, grants) if grant.subjects)
+
+
 def rbac_subject(subject: AccessSubject) -> RbacSubject:
     """Convert a subject of spec.access to an RBAC subject."""
     return RbacSubject(subject.kind, subject.name, subject.namespace or "")

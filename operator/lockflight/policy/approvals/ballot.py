@@ -16,6 +16,8 @@ approval in the same role confirms it, or its author takes it back.
 
 Where it is not certain whether two names belong to one person, the answer that lets less through applies.
 
+The complete approval of a rule is sealed (see ``in_force``): from then on, 2, 3, and 5 are not checked again.
+
 The lists themselves, and what each binds its entries to, are in ``decisions``.
 """
 
@@ -138,10 +140,16 @@ class Ballot(Generic[E]):
     """If the entries decide who is one person: how that was before. They must suffice both ways."""
     conditions: Mapping[int, str] = field(default_factory=dict)
     """The conditions that have to be confirmed, by index of their approval."""
+    sealed: Collection[int] = ()
+    """The indexes of the approvals that have put a rule in force. Their authors are not checked again."""
+    unrelated: Collection[int] = ()
+    """The indexes of the decisions on an edit of that rule. They neither count nor replace an entry."""
 
     def questions(self, persons: Persons = BUILT_IN) -> Iterator[Question]:
         """The access reviews needed before counting, without those for entries that cannot count anyway."""
-        for entry in self.entries:
+        for index, entry in enumerate(self.entries):
+            if index in self.sealed:
+                continue
             # Settings can attribute any other name to a person.
             user = _decider(entry) and (not self.people_only or not _is_program(_decider(entry), persons))
             if not user or not _approves(entry) or entry.generation != self.generation:
@@ -239,7 +247,7 @@ class Ballot(Generic[E]):
         return counted, tuple(f"{_author(self.entries[index])} {reason}" for index, reason in objections.items())
 
     def _tally(self, entries: Sequence[E], objections: Mapping[int, Objection], persons: Persons) -> Count:
-        approvals = _standing_approvals(entries, objections, persons)
+        approvals = _standing_approvals(entries, objections, persons, self.unrelated)
         objections = {**objections, **_counted_before(entries, [i for i in approvals if i not in objections], persons)}
         valid = [index for index in approvals if index not in objections]
         counted = [entries[index] for index in valid]
@@ -280,6 +288,8 @@ class Ballot(Generic[E]):
         return {index: objection for index, objection in objections if objection is not None}
 
     def _objection(self, index: int, entry: E, rights: Rights) -> Objection | None:
+        if index in self.sealed and self._bound(entry):
+            return None
         if objection := self._entry_objection(index, entry, rights.persons):
             return objection
         verb = self._verb(entry, rights.persons)
@@ -410,11 +420,15 @@ def _is_program(name: str, persons: Persons) -> bool:
     return persons.identify(name).kind is Kind.PROGRAM
 
 
-def _standing_approvals(entries: Sequence[Entry], objections: Collection[int], persons: Persons) -> list[int]:
+def _standing_approvals(
+    entries: Sequence[Entry], objections: Collection[int], persons: Persons, unrelated: Collection[int]
+) -> list[int]:
     """The indexes of the approvals that no later entry of the same person in the same role replaces."""
 
     def replaces(later: int, earlier: int) -> bool:
         new, old = entries[later], entries[earlier]
+        if later in unrelated:
+            return False
         if not _approves(new):
             return persons.same(_decider(new), _decider(old))
         if later in objections:
@@ -426,6 +440,7 @@ def _standing_approvals(entries: Sequence[Entry], objections: Collection[int], p
         index
         for index, entry in enumerate(entries)
         if _approves(entry)
+        and index not in unrelated
         and not any(entries[n].role == entry.role and replaces(n, index) for n in range(index + 1, len(entries)))
     ]
 

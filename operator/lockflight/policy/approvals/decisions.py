@@ -17,6 +17,7 @@ from lockflight.api.common import INDEPENDENCE_LABEL, RiskLevel, RoleCount, pars
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import ChangeControl, Environment, Independence
 from lockflight.api.identities import Identities
+from lockflight.api.in_force import as_approved
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import Action, Attestation, Phase, Promotion, SignOff
 from lockflight.api.release import Release
@@ -26,6 +27,7 @@ from lockflight.policy.approvals import evidence
 from lockflight.policy.approvals.ballot import Authority, Ballot, Objection
 from lockflight.policy.approvals.conditions import enforced_conditions
 from lockflight.policy.approvals.coverage import coverage_of_target, with_coverage
+from lockflight.policy.approvals.in_force import with_seal
 from lockflight.policy.approvals.required import (
     RuleObject,
     authors_of,
@@ -280,7 +282,12 @@ def attested_in_role(promotion: Promotion, role: str, entries: Sequence[Attestat
 
 
 def rule_approvals(rule: RuleObject, needs: Sequence[RoleCount], digest: str, *stacks: str) -> Ballot[Approval]:
-    """Approvals of an environment's rules, a freeze, or a calendar.
+    """Approvals of the version of a rule that has ``digest``: the one in force, or else the current generation."""
+    return with_seal(new_rule_approvals(rule, needs, digest, *stacks), rule.status.in_force)
+
+
+def new_rule_approvals(rule: RuleObject, needs: Sequence[RoleCount], digest: str, *stacks: str) -> Ballot[Approval]:
+    """Approvals of the current generation of an environment's rules, a freeze, or a calendar.
 
     Approvers must not be able to create releases or promotions in its namespace or in ``stacks``.
     """
@@ -310,19 +317,25 @@ def pattern_approvals(
     effective: EffectiveEnvironment | None = None,
 ) -> Ballot[Approval]:
     """Approvals of a StandardChange, under the rules of the environment ``effective`` if one is given."""
+    stacks = [stack or standard.metadata.namespace] if effective is not None and separates_catalog(effective) else []
+    return with_seal(new_pattern_approvals(standard, needs, *stacks), standard.status.in_force)
+
+
+def separates_catalog(effective: EffectiveEnvironment) -> bool:
+    """Whether approvers of the environment's standard changes must not be able to create releases or promotions."""
+    return bool(required_rule_approvals(effective)) or separates_functions([effective])
+
+
+def new_pattern_approvals(standard: StandardChange, needs: Sequence[RoleCount], *stacks: str) -> Ballot[Approval]:
+    """Approvals of the current generation of a StandardChange, by people who cannot release in ``stacks``."""
     home = standard.metadata.namespace
-    needs_separation = effective is not None and (
-        bool(required_rule_approvals(effective)) or separates_functions([effective])
-    )
     return Ballot(
         entries=standard.status.approvals,
         needs=needs,
         generation=standard.metadata.generation,
         plan_digest=spec_digest(standard),
         barred=editors_of(standard.metadata, "the pattern"),
-        authority=Authority(
-            namespace=home, not_releasing_in=tuple(dict.fromkeys((home, stack or home))) if needs_separation else ()
-        ),
+        authority=Authority(namespace=home, not_releasing_in=tuple(dict.fromkeys((home, *stacks))) if stacks else ()),
     )
 
 
@@ -335,18 +348,23 @@ def questions(s: Snapshot) -> Iterator[Question]:
     if release is not None and promotion.status.phase is Phase.AWAITING_SIGN_OFF:
         yield from sign_offs(promotion, effective, release).questions()
     for rule in rules_needing_approval(s):
-        yield from rule_approvals(rule, (), "", s.stack).questions()
+        yield from _rule_questions(rule, s.stack)
     if s.change_system is not None and effective is not None and required_rule_approvals(effective):
-        yield from rule_approvals(s.change_system, (), "", s.stack).questions()
+        yield from _rule_questions(s.change_system, s.stack)
     if s.standard_change is not None:
         yield from pattern_approvals(s.standard_change, (), s.stack, effective).questions()
     if release is not None and effective is not None and promotion.spec.action is not Action.ROLLBACK:
         yield from evidence.questions(release, effective.spec)
 
 
+def _rule_questions(rule: RuleObject, stack: str) -> Iterator[Question]:
+    in_force = rule.status.in_force
+    return rule_approvals(rule, (), in_force.plan_digest if in_force else "", stack).questions()
+
+
 def spec_digest(standard: StandardChange) -> str:
     """The digest that approvals of a StandardChange refer to."""
-    return canonical_digest(standard.spec.dump())
+    return canonical_digest(as_approved(standard).spec.dump())
 
 
 def separates_functions(effective_environments: Collection[EffectiveEnvironment]) -> bool:

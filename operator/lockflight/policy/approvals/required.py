@@ -18,6 +18,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import Governance
+from lockflight.api.in_force import as_approved
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.conditions import list_conditions
@@ -197,8 +198,8 @@ def rules_needing_approval(snapshot: Snapshot) -> tuple[RuleObject, ...]:
 
 
 def freeze_was_edited(freeze: FreezeWindow) -> bool:
-    """Whether the freeze was edited after creation. A new freeze applies without approval."""
-    return freeze.metadata.generation > 1
+    """Whether the version in force is an edit. A new freeze applies without approval."""
+    return as_approved(freeze).metadata.generation > 1
 
 
 def baseline_for_tier(baselines: Iterable[Environment], tier: Tier) -> Environment | None:

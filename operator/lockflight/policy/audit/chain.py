@@ -13,7 +13,9 @@ import rfc8785
 
 from lockflight.api import legacy
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject, record_name
+from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.identities import Identities
+from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.kinds import Living
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.persons import Persons
@@ -332,7 +334,7 @@ _MAX_SAFE_INTEGER: Final = 2**53 - 1
 
 def rule_spec(rule: Living) -> dict[str, Any]:
     """The spec of a rule as it is sealed. Numbers that RFC 8785 does not support become strings."""
-    spec: dict[str, Any] = _plain(rule.spec.dump())
+    spec: dict[str, Any] = _plain(as_written(rule).spec.dump())
     return spec
 
 
@@ -350,7 +352,7 @@ def rule_digest(rule: Living) -> str:
 
 
 def rules_in_force(rules: Iterable[Living]) -> list[dict[str, Any]]:
-    """The given rules as sorted rows with their digests."""
+    """The versions in force of the given rules, as sorted rows with their digests."""
     rows = [
         {
             "kind": rule.kind,
@@ -360,10 +362,20 @@ def rules_in_force(rules: Iterable[Living]) -> list[dict[str, Any]]:
             "generation": rule.metadata.generation,
             "digest": rule_digest(rule),
         }
-        for rule in rules
-        if rule.kind in RULE_KINDS
+        for each in rules
+        if each.kind in RULE_KINDS
+        for rule in _versions_that_apply(each)
     ]
     return sorted(rows, key=lambda row: (row["kind"], row["namespace"], row["name"]))
+
+
+def _versions_that_apply(rule: Living) -> tuple[Living, ...]:
+    does_edit_apply = isinstance(rule, FreezeWindow) and len(tuple(versions_in_force([rule]))) > 1
+    return (as_approved(rule), as_written(rule)) if does_edit_apply else (as_approved(rule),)
+
+
+STAYS_IN_FORCE: Final = "staysInForce"
+"""The fact of an edit that needs approval: the generation that applies until a record TookEffect follows."""
 
 
 def key_of_rule(rule: Living) -> str:
@@ -389,6 +401,7 @@ def rule_changed(rule: Living, before: AuditRecord | None) -> AuditEntry:
         "diff": list(json_differences(old.get("spec") or {}, spec)) if before is not None else None,
         "creator": meta.creator,
         "editors": sorted(meta.editors),
+        STAYS_IN_FORCE: as_approved(rule).metadata.generation if has_edit(rule) else None,
     }
     return AuditEntry(
         AuditAction.RULES_CHANGED,

@@ -336,6 +336,8 @@ class _Planner:
     def _add_rule(self, key: ObjectKey, obj: Living, manifest: dict[str, Any]) -> None:
         status = manifest["status"]
         if objection := self._trail.objection(obj):
+            # A stricter version may have replaced the one that was in force.
+            status.pop("inForce", None)
             # New entries must not take the place of recorded ones. In a new generation, none of the old ones counts.
             for spec in self._trail.later_by_uid.get(obj.metadata.uid, ()):
                 if spec.action in _WORDS and spec.facts.get("index") == len(status.get("approvals", ())):

@@ -64,6 +64,7 @@ EFFECTS: Final[Mapping[AuditAction, Effect]] = {
     AuditAction.FINISHED: Effect.OUTDATES,
     AuditAction.UNAUTHORIZED: Effect.OUTDATES,
     AuditAction.RULES_CHANGED: Effect.OUTDATES,
+    AuditAction.TOOK_EFFECT: Effect.OUTDATES,
     AuditAction.ACCESS_GRANTED: Effect.OUTDATES,
     AuditAction.ACCESS_ENDED: Effect.OUTDATES,
     AuditAction.ABORTED: Effect.OUTDATES,

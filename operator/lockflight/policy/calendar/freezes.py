@@ -9,7 +9,7 @@ from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest, FreezeInSchedule
 from lockflight.api.common import ChangeType, RoleCount, Tier, listed
-from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec, versions_in_force
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_and_utc
@@ -119,7 +119,7 @@ def _freeze_status(freezes: Sequence[FreezeWindow], target: Target, now: datetim
     active: list[ActiveFreeze] = []
     upcoming: list[ActiveFreeze] = []
     broken: list[InvalidFreeze] = []
-    for freeze in freezes:
+    for freeze in versions_in_force(freezes):
         if is_lifted(freeze) or not freeze_selects(freeze, target):
             continue
         try:
@@ -214,7 +214,7 @@ def frozen_trains(calendar: ReleaseCalendar, freezes: Sequence[FreezeWindow], no
         if train.until <= now:
             continue
         period = Span(train.production, train.until)
-        all_freezes = [*freezes, *critical_freezes(calendar, train.production)]
+        all_freezes = [*versions_in_force(freezes), *critical_freezes(calendar, train.production)]
         stopping = [freeze for freeze in all_freezes if _stops_trains(freeze) and any(freeze_times(freeze, period))]
         scope, covering = _first_covered(period, stopping)
         if covering:
@@ -285,13 +285,13 @@ def freezes_in_schedule(
     if schedule is None:
         return ()
     period, rows = Span(schedule.start, schedule.end), list[FreezeInSchedule]()
-    known: dict[int, tuple[FreezeTime, ...]] = {}
+    known: dict[tuple[str, FreezeWindowSpec], tuple[FreezeTime, ...]] = {}
     for target, freezes in targets:
-        apply = [freeze for freeze in freezes if freeze_selects(freeze, target) and not exempts(target, freeze)]
-        for freeze in apply:
-            if id(freeze) not in known:
-                known[id(freeze)] = tuple(islice(freeze_times(freeze, period), _MOST_TIMES))
-        times = [time for freeze in apply for time in known[id(freeze)]]
+        apply = _applying(target, freezes, exempts)
+        for key, freeze in apply.items():
+            if key not in known:
+                known[key] = tuple(islice(freeze_times(freeze, period), _MOST_TIMES))
+        times = [time for key in apply for time in known[key]]
         closed = bool(times) and not uncovered_periods(period, (time.span for time in times))
         rows += [
             FreezeInSchedule(
@@ -307,6 +307,16 @@ def freezes_in_schedule(
     return tuple(dict.fromkeys(sorted(rows, key=lambda row: (row.start, row.freeze, row.environment))))
 
 
+def _applying(
+    target: Target, freezes: Iterable[FreezeWindow], exempts: Callable[[Target, FreezeWindow], bool]
+) -> dict[tuple[str, FreezeWindowSpec], FreezeWindow]:
+    return {
+        (freeze_key(freeze), freeze.spec): freeze
+        for freeze in versions_in_force(freezes)
+        if freeze_selects(freeze, target) and not exempts(target, freeze)
+    }
+
+
 def frozen_periods(
     period: Span,
     targets: Sequence[tuple[Target, Sequence[FreezeWindow]]],
@@ -314,10 +324,7 @@ def frozen_periods(
 ) -> Iterator[Span]:
     """When any of the targets is frozen in ``period``. The arguments are those of ``freezes_in_schedule``."""
     selected = {
-        id(freeze): freeze
-        for target, freezes in targets
-        for freeze in freezes
-        if freeze_selects(freeze, target) and not exempts(target, freeze)
+        key: freeze for target, freezes in targets for key, freeze in _applying(target, freezes, exempts).items()
     }
     for freeze in selected.values():
         yield from (time.span for time in freeze_times(freeze, period))

@@ -1,12 +1,12 @@
 """The calendar of a stack: sprints, trains, meetings, change windows, freezes, and scheduled changes."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, time, timedelta
 from enum import StrEnum
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.policy.calendar import windows
 from lockflight.policy.calendar.boarding import calendar_key
@@ -88,7 +88,13 @@ def build_schedule(
             problems.append(f"calendar {calendar_key(calendar)}: {problem}")
     for freeze in freezes:
         try:
-            all_entries += _of_freeze(freeze, since, until)
+            approved, *edits = versions_in_force([freeze])
+            all_entries += _of_freeze(approved, since, until)
+            all_entries += (
+                replace(entry, uid=f"{entry.uid}.edit", title=f"{entry.title} (as edited)")
+                for edit in edits
+                for entry in _of_freeze(edit, since, until)
+            )
         except ValueError as problem:
             problems.append(f"freeze {freeze.metadata.namespace}/{freeze.metadata.name}: {problem}")
     for change in changes:

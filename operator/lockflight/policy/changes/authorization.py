@@ -31,7 +31,7 @@ from lockflight.policy.terms.verdicts import NamedVerdict
 def authorization(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> Authorization:
     """Return what permits the promotion to start, given that all ``verdicts`` are open."""
     control = s.effective.spec.change_control if s.effective else None
-    freezes = tuple(_passed_freezes(s, now))[:64] if _freezes_apply(verdicts) else ()
+    freezes = tuple(dict.fromkeys(_passed_freezes(s, now)))[:64] if _freezes_apply(verdicts) else ()
     if control is None or s.change is None:
         return Authorization(approvals=(), freezes=freezes)
     is_back_out = any(each.verdict.reason == reasons.BACK_OUT for each in verdicts)
@@ -115,7 +115,7 @@ def _freezes_during_back_out(s: Snapshot, now: datetime) -> tuple[PassedFreeze, 
         active = freezes_for_promotion(s, target, now).active
     except InvalidTime:
         active = freezes_for_target(s.freezes, target, now).active
-    return tuple(PassedFreeze(freeze=freeze_key(each.freeze)) for each in active)
+    return tuple(dict.fromkeys(PassedFreeze(freeze=freeze_key(each.freeze)) for each in active))
 
 
 def _passed_freezes(s: Snapshot, now: datetime) -> Iterator[PassedFreeze]:

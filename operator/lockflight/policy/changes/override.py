@@ -8,7 +8,7 @@ from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.authorization import Authorization
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount
-from lockflight.api.freezewindow import FreezeWindow, OnRunning
+from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
 from lockflight.api.promotion import Promotion
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count
@@ -82,7 +82,7 @@ def override_approvals(change: ChangeRequest, freeze: FreezeWindow) -> tuple[Rol
 def freezes_to_override(change: ChangeRequest, freezes: Sequence[FreezeWindow]) -> tuple[FreezeWindow, ...]:
     """Return the freezes that a change requests to override, in the stack and in the operator's namespace."""
     override = change.spec.freeze_override
-    return tuple(f for f in freezes if override is not None and f.metadata.name in override.windows)
+    return tuple(versions_in_force(f for f in freezes if override is not None and f.metadata.name in override.windows))
 
 
 def change_is_exempt(change: ChangeRequest, effective: EffectiveEnvironment, freeze: FreezeWindow) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.common import RiskLevel
 from lockflight.api.environment import StandardControl
+from lockflight.api.in_force import as_approved
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import Pattern, StandardChange, StandardUse
 from lockflight.policy.approvals.required import Count, merge_role_counts
@@ -65,7 +66,8 @@ def check_standard_change(
             f"standard change {name} has been used {len(uses)} times, and spec.maxUses is {spec.max_uses}: its owner "
             "raises it",
         )
-    failed = [use for use in uses if use.generation == standard.metadata.generation and use.outcome == "Failed"]
+    generation = as_approved(standard).metadata.generation
+    failed = [use for use in uses if use.generation == generation and use.outcome == "Failed"]
     if len(failed) >= suspend_after:
         failures = ", ".join(f"{use.stack}/{use.change}" for use in failed[-3:])
         return waiting(

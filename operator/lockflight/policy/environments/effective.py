@@ -148,7 +148,14 @@ def normal_change_approvals(rule: NormalChange, risk: RiskLevel) -> tuple[RoleCo
 
 
 def upstream_environments(environment: Environment, stack: Sequence[Environment]) -> tuple[str, ...]:
-    """The upstream environments: spec.promotesFrom, or those of the next lower tier in the stack, except Local."""
+    """The upstream environments in force: one that joins the approved ones counts once that is approved, too."""
+    declared, in_force = declared_upstream(environment, stack), environment.status.in_force
+    approved = in_force.promotes_from if in_force and environment.spec.promotes_from is None else None
+    return approved if approved and set(approved) <= set(declared) else declared
+
+
+def declared_upstream(environment: Environment, stack: Sequence[Environment]) -> tuple[str, ...]:
+    """spec.promotesFrom, or the environments of the next lower tier in the stack, except Local."""
     if environment.spec.promotes_from is not None:
         return environment.spec.promotes_from
     lower_environments = [e for e in stack if Tier.LOCAL.rank < e.spec.tier.rank < environment.spec.tier.rank]

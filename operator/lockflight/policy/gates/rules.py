@@ -10,6 +10,7 @@ from lockflight.api import reasons
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.identities import NO_IDENTITIES, Identities
+from lockflight.api.in_force import as_approved, as_written, has_edit
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import StandardChange
@@ -107,7 +108,8 @@ class RuleStatus:
     @property
     def approve_command(self) -> str:
         """The kubectl command that approves the current version."""
-        return how_to_approve(self.rule, self._next_role, self.digest)
+        digest = self.rule.status.plan_digest if has_edit(self.rule) else self.digest
+        return how_to_approve(self.rule, self._next_role, digest)
 
     @property
     def review_command(self) -> str:
@@ -182,7 +184,10 @@ def last_approved_spec(
     """The last approved spec as JSON: the current one if it is ``approved``, else ``approved_spec``."""
     if not approved:
         return approved_spec
-    content = _approved_content(rule, identities_approved_with(rule, digest))
+    rule = as_written(rule)
+    # Unlike a digest, it keeps large numbers as they are: this is what is deployed while an edit waits.
+    spec = rule.spec.model_dump(mode="json", by_alias=True, exclude_none=True, exclude_unset=True)
+    content = _approved_content(rule, identities_approved_with(rule, digest)) | spec
     return json.dumps(content, sort_keys=True, ensure_ascii=False)
 
 
@@ -191,7 +196,7 @@ def changes_since_approval(rule: RuleObject | StandardChange) -> tuple[RuleChang
     approved = rule.status.approved_spec
     if approved is None:
         return None
-    current = _approved_content(rule, identities_approved_with(rule, rule.status.plan_digest))
+    current = json.loads(last_approved_spec(rule, None, approved=True, digest=rule.status.plan_digest) or "{}")
     differences = json_differences(json.loads(approved), current)
     return tuple(change for row in differences for change in field_changes(row["path"], row.get("from"), row.get("to")))
 
@@ -219,18 +224,18 @@ def rule_statuses(snapshot: Snapshot) -> tuple[RuleStatus, ...]:
     needs, statuses = required_rule_approvals(effective), []
     for rule in rules_needing_approval(snapshot):
         if not isinstance(rule, Environment):
-            digest = rule_digest(rule)
+            digest = rule_digest(as_approved(rule))
         elif rule is snapshot.environment:
-            digest = rule_digest(rule.in_all_clusters(), effective.promotes_from)
+            digest = rule_digest(as_approved(rule).in_all_clusters(), effective.promotes_from)
         else:
-            digest = baseline_digest(rule, snapshot.rights.persons.settings)
+            digest = baseline_digest(as_approved(rule), snapshot.rights.persons.settings)
         count = rule_approvals(rule, needs, digest, snapshot.stack).count(snapshot.rights)
         statuses.append(RuleStatus(rule, digest, count))
     return tuple(statuses)
 
 
 def _unapproved_rule(inputs: GateInput) -> Verdict | None:
-    """A verdict that blocks the promotion until all rule objects are approved; None if nothing is missing."""
+    """A verdict that blocks the promotion until each rule has an approved version; None if nothing is missing."""
     lacking = [row for row in rule_statuses(inputs.snapshot) if not row.approved]
     if not lacking:
         return None

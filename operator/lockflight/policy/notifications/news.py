@@ -11,6 +11,7 @@ from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.notifier import News
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.audit.chain import STAYS_IN_FORCE
 from lockflight.policy.changes import ratifications
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.terms.verdicts import format_utc
@@ -97,7 +98,7 @@ def _describe_record(
                 f"{person or 'somebody'} {decision} {subject.name}{role}",
                 (facts.get("comment", ""), source),
             )
-        case AuditAction.RULES_CHANGED, "FreezeWindow":
+        case AuditAction.RULES_CHANGED | AuditAction.TOOK_EFFECT, "FreezeWindow":
             return _freeze(record)
         case AuditAction.UNAUTHORIZED, _:
             # The difference may contain values, so it is not repeated here.
@@ -183,12 +184,17 @@ def _freeze(record: AuditRecordSpec) -> _Description:
     diff = {str(row.get("path")) for row in facts.get("diff") or ()}
     if facts.get("deleted"):
         kind = "deleted"
+    elif record.action is AuditAction.TOOK_EFFECT:
+        kind = "lifted" if "lift" in spec else "changed"
+    elif STAYS_IN_FORCE in facts:
+        kind = "changed"
     elif any(path == "/lift" or path.startswith("/lift/") for path in diff):
         kind = "lifted"
     else:
         kind = "changed" if "diff" in facts else "declared"
     period = f"From {spec.get('start', '?')} to {spec.get('end', 'further notice')} ({spec.get('timeZone', 'UTC')})"
-    return News.FREEZE, f"freeze.{kind}", f"Freeze {name} was {kind}: {spec.get('reason', '')}", (period,)
+    waits = ["Until this is approved, it also holds everything that it held before."] if STAYS_IN_FORCE in facts else []
+    return News.FREEZE, f"freeze.{kind}", f"Freeze {name} was {kind}: {spec.get('reason', '')}", (period, *waits)
 
 
 def with_held_releases(item: Item, held_releases: Sequence[str]) -> Item:

@@ -5,7 +5,7 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.obstacles import BlockingFreeze, ClosedGate
 from lockflight.policy.approvals.required import merge_role_counts, required_rule_approvals
 from lockflight.policy.calendar.freezes import freeze_key
@@ -74,6 +74,6 @@ def _blocking_freeze(s: Snapshot, freeze: FreezeWindow, span: Span | None, now: 
         end=span.end if span is not None and span.end != FOREVER else None,
         override=override_approvals(change, freeze) if change else (),
         override_requested=change is not None and bool(freezes_to_override(change, (freeze,))),
-        liftable=freeze in s.freezes,
+        liftable=freeze in versions_in_force(s.freezes),
         lift=merge_role_counts([override.approvals if override else (), governance]),
     )

@@ -39,7 +39,7 @@ _TYPING_TIME: Final = timedelta(minutes=10)
 _TIERS: Final = tuple(
     (tier.value, "System test" if tier is Tier.SYSTEM_TEST else tier.value) for tier in reversed(Tier)
 )
-_CLOSED_UNTIL_APPROVED: Final = "Lifting needs approval. Until then, environments whose rules need approval are closed."
+_STAYS_UNTIL_APPROVED: Final = "Lifting needs approval. Until then, the freeze stays in force."
 _EXEMPT: Final = ((ChangeType.EMERGENCY.value, "Emergency changes"), (ChangeType.STANDARD.value, "Standard changes"))
 
 
@@ -114,7 +114,9 @@ async def _declare_form(visit: Visit, values: Values) -> Form:
 def _over(app: PageSession) -> set[str]:
     """The names of the freezes that are lifted or have ended. A form from before that must not bring one back."""
     found = readable_objects(app, FreezeWindow, app.namespace)
-    return {each.metadata.name for each in found if each.spec.lift or each.status.phase is FreezePhase.ENDED}
+    return {
+        each.metadata.name for each in found if freezes.requested_lift(each) or each.status.phase is FreezePhase.ENDED
+    }
 
 
 def _fields(visit: Visit, namespaces: Sequence[str]) -> list[Field]:
@@ -127,7 +129,7 @@ def _fields(visit: Visit, namespaces: Sequence[str]) -> list[Field]:
         Field("applications", "Only these applications", help="Names, with commas. Empty: all."),
         Field("start", "Start", "datetime-local", help=f"In {visit.zone.key}. Empty: now."),
         Field("end", "End", "datetime-local", help=f"In {visit.zone.key}. Empty: until it is lifted."),
-        Field("exempt", "Let these pass", "checkboxes", choices=_EXEMPT),
+        Field("exempt", "Let these pass", "checkboxes", default=ChangeType.EMERGENCY.value, choices=_EXEMPT),
     ]
 
 
@@ -143,7 +145,7 @@ def _spec(visit: Visit, values: Values, reason: str) -> FreezeWindowSpec:
     if not tiers:
         raise FieldError("tiers", "choose at least one")
     first, last = (freezes.wall_clock(time.astimezone(visit.zone)) if time else None for time in (start, end))
-    exempt = [kind for kind, _ in _EXEMPT if kind in values.all("exempt")]
+    exempt = [kind for kind, _ in _EXEMPT if kind in values.all("exempt", ChangeType.EMERGENCY.value)]
     names = {field: _names(values, field) for field in ("environments", "applications")}
     try:
         return freezes.freeze_spec(
@@ -186,7 +188,7 @@ def _effects(
         yield Line(f"It holds {count}{', unless deployed before' if start else ''}.", detail=_named(held))
     else:
         yield Line("It holds nothing that is waiting or planned now.")
-    exempt = [label.lower() for kind, label in _EXEMPT if kind in values.all("exempt")]
+    exempt = [label.lower() for kind, label in _EXEMPT if kind in values.all("exempt", ChangeType.EMERGENCY.value)]
     yield Line(f"It lets {' and '.join(exempt)} pass." if exempt else "It also holds emergency changes.")
     yield Line("Deployments that have started finish, and an approved change can still be rolled back.")
 
@@ -221,14 +223,12 @@ async def _lift_form(visit: Visit, values: Values) -> Form:
 
         def write(app: PageSession, values: Values) -> str:
             freezes.lift_freeze(app, name, values.get("reason"))
-            if freeze.spec.override:
-                return visit.link("calendar", sent="lifting")
-            return visit.link("calendar", sent="lifted-unapproved" if needs else "lifted")
+            return visit.link("calendar", sent="lifting" if needs else "lifted")
 
-        if freeze.spec.lift is not None or freeze.status.phase is FreezePhase.ENDED:
-            refusal = (
-                f"somebody has lifted it already: {freeze.spec.lift.reason}" if freeze.spec.lift else "it has ended"
-            )
+        requested = freezes.requested_lift(freeze)
+        if requested is not None or freeze.status.phase is FreezePhase.ENDED:
+            done = "lifted it" if freeze.spec.lift else "asked to lift it"
+            refusal = f"somebody has {done} already: {requested.reason}" if requested else "it has ended"
             return Action(Form(title=title, back=back, refusal=refusal))
         write(app, actions.placeholders(fields))
         scope = "all stacks" if namespace == app.root else namespace
@@ -239,13 +239,13 @@ async def _lift_form(visit: Visit, values: Values) -> Form:
                 Line("These promotions start as soon as their other gates are open.", detail=_named(affected))
             )
         others = [_still_covers(visit, other) for other in freezes.still_covering(app, freeze)]
-        closes = [Line(_CLOSED_UNTIL_APPROVED)] if freeze.status.governance else []
+        stays = [Line(_STAYS_UNTIL_APPROVED)] if freeze.status.governance else []
         form = Form(
             title=f"Lift the freeze “{shorten(freeze.spec.reason, 80, placeholder=' …')}”",
             back=back,
             button="Lift the freeze",
             fields=fields,
-            warnings=[*closes, *others],
+            warnings=[*stays, *others],
             happens=happens,
             missing=[
                 Line(

@@ -6,11 +6,12 @@ from typing import Final
 from aiohttp import web
 
 from lockflight.api.environment import Environment
+from lockflight.api.in_force import as_written
 from lockflight.api.kinds import BY_NAME, RULE_MODELS, Kind
 from lockflight.insight.views import rule as view
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, asked_to_approve_rule, why_closed
 from lockflight.policy.changes.asked import roles_asked
-from lockflight.policy.environments.effective import upstream_environments
+from lockflight.policy.environments.effective import declared_upstream
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent
 from lockflight.web.person import Right
@@ -31,7 +32,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         panel = replace(panel, roles=(), reason=f"you lack the permission patch on {kind.plural}/status in {stack}")
     upstream = None
     if isinstance(rule, Environment) and stack != visit.site.root:
-        upstream = upstream_environments(rule, await visit.person.list_all(Environment, stack))
+        upstream = declared_upstream(as_written(rule), await visit.person.list_all(Environment, stack))
     short_name, rejection = f"{kind.short}/{name}", view.rejection_of(rule)
     return visit.page(
         "rule.html",
@@ -41,6 +42,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         title=view.rule_title(rule, visit.site.root),
         rule=rule,
         settings=view.changed_settings(rule),
+        versions=view.describe_versions(rule),
         not_set=view.NOT_SET,
         upstream=upstream,
         rejection=rejection,

@@ -6,6 +6,7 @@ from dataclasses import replace
 from lockflight.api.auditrecord import AuditSubject
 from lockflight.api.environment import Environment
 from lockflight.api.git_servers import describe_git_servers
+from lockflight.api.in_force import as_written
 from lockflight.policy.analysis.servers import describe_servers
 from lockflight.policy.audit.chain import (
     GIT_SERVERS_KIND,
@@ -93,4 +94,4 @@ def _baselines_with_digests(deps: Deps) -> list[tuple[Environment, str]]:
     """The baselines, each with the digest that its approvals need with the current values of the chart."""
     identities = deps.options.persons.settings
     baselines = deps.store.list(Environment, deps.options.root_namespace)
-    return [(each, baseline_digest(with_chart_values(deps, each), identities)) for each in baselines]
+    return [(each, baseline_digest(with_chart_values(deps, as_written(each)), identities)) for each in baselines]

@@ -7,6 +7,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import ChangeType
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.in_force import as_approved
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange, StandardUse
@@ -95,7 +96,7 @@ def uses_of(deps: ReadContext, standard: StandardChange) -> tuple[StandardUse, .
                 stack=change.metadata.namespace,
                 change=change.metadata.name,
                 promotion_uid=use.promotion_uid,
-                generation=standard.metadata.generation,
+                generation=as_approved(standard).metadata.generation,
                 at=use.at,
             )
     rows = [_with_outcome(deps, use, changes.get((use.stack, use.change))) for use in uses.values()]

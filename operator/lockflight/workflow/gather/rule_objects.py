@@ -2,22 +2,28 @@
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any
+from typing import Any, Final
 
 from lockflight.api import reasons
 from lockflight.api.change_records import first_seen
-from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import GROUP, Condition, RoleCount, condition, find
+from lockflight.api.changerequest import Approval, ChangeRequest
+from lockflight.api.common import GROUP, Condition, RoleCount, Tier, condition, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.governance import Governance
+from lockflight.api.in_force import InForce, as_approved, as_written, has_edit
+from lockflight.api.kinds import Rule
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Boarded, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import MOST_USES, StandardChange, StandardUse
-from lockflight.policy.approvals.decisions import rule_approvals
+from lockflight.policy.approvals.ballot import Ballot
+from lockflight.policy.approvals.decisions import new_rule_approvals, rule_approvals
+from lockflight.policy.approvals.in_force import seal, with_seal
 from lockflight.policy.approvals.required import (
+    Count,
     RuleObject,
     baseline_for_tier,
     baseline_rule_approvals,
@@ -29,6 +35,7 @@ from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, cale
 from lockflight.policy.calendar.freezes import approvals_to_lift
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.tickets import required_system
+from lockflight.policy.environments.effective import declared_upstream, merge_baseline
 from lockflight.policy.gates.rules import RuleStatus, baseline_digest, last_approved_spec, rule_digest
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.rights import Question, Rights
@@ -44,6 +51,9 @@ from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.status import write_status
 from lockflight.workflow.runtime.store import is_open
+
+_MAX_QUESTIONS: Final = 64
+"""How many access reviews are sent at once for a rule that applies to many stacks."""
 
 
 async def ask_rights(deps: Deps, questions: Iterable[Question], *, fresh: bool) -> Rights:
@@ -67,45 +77,179 @@ async def review_access(deps: Deps, q: Question, *, fresh: bool) -> bool:
     return await review(q.user, q.groups, q.verb, GROUP, q.resource, q.namespace, q.name, fresh=fresh)
 
 
+@dataclass(frozen=True, slots=True)
+class Versions:
+    """The approvals of a rule as it is written, and the version that is in force with them."""
+
+    rule: Rule
+    digest: str | None
+    count: Count
+    in_force: InForce | None
+
+    @property
+    def edit_waits(self) -> bool:
+        """Whether the rule as it is written differs from the version in force."""
+        return self.in_force is not None and self.in_force.plan_digest != self.digest
+
+    @property
+    def approved_spec(self) -> str | None:
+        """The spec of the version in force. Without one, the last spec that had the approvals."""
+        if self.in_force is None and not self.count.needs:
+            return None
+        is_complete = self.count.complete and self.rule.metadata.creator is not None
+        is_approved = is_complete if self.in_force is None else not self.edit_waits
+        return last_approved_spec(self.rule, self.rule.status.approved_spec, approved=is_approved, digest=self.digest)
+
+
+async def decide_version(
+    deps: Deps,
+    rule: Rule,
+    own: Ballot[Approval],
+    everywhere: Ballot[Approval],
+    *,
+    promotes_from: tuple[str, ...] | None = None,
+    is_valid: bool = True,
+) -> Versions:
+    """Count the approvals of a rule as it is written, and put it in force once they are complete.
+
+    One version is in force for all stacks, so it has to pass ``everywhere``, which has what any of them requires. Until
+    a first one has, each gate counts for its own stack, and the status shows the ballot ``own``.
+    """
+    before, digest = rule.status.in_force, own.plan_digest
+    is_new_freeze = isinstance(rule, FreezeWindow) and not freeze_was_edited(as_written(rule))
+    if not everywhere.needs and has_unreadable_environment(deps, rule):
+        return Versions(rule, digest, await _count(deps, own), before)
+    if not everywhere.needs or is_new_freeze:
+        # An edit that no longer needs approval is sealed for one pass, so that the audit trail learns of it.
+        in_force = seal(own, (), before, None) if everywhere.needs or has_edit(rule) else None
+        return Versions(rule, digest, await _count(deps, own), in_force)
+    ballots = [with_seal(everywhere, before)]
+    if ballots[0].generation != everywhere.generation:
+        # An edit was undone. New approvals overrule what was decided on that content before.
+        ballots.insert(0, everywhere)
+    counts = [await _count_everywhere(deps, ballot) for ballot in ballots]
+    for ballot, count in zip(ballots, counts, strict=True):
+        if _has_approvals_to_seal(ballot, count) and is_valid and rule.metadata.creator is not None:
+            return Versions(rule, digest, count, seal(ballot, count.counted, before, promotes_from))
+    count = next((each for each in counts if each.complete), counts[0])
+    return Versions(rule, digest, count if before is not None else await _count(deps, own), before)
+
+
+def has_unreadable_environment(deps: Deps, rule: Rule) -> bool:
+    """Whether governance may be hidden. Otherwise, breaking a baseline and undoing that would need no approval."""
+    root, own = deps.options.root_namespace, rule.metadata.namespace
+    unreadable = (key for key in deps.store.unreadable_objects if key.kind == Environment.__name__)
+    return any(own == root or key.namespace in (root, own) for key in unreadable)
+
+
+def _has_approvals_to_seal(ballot: Ballot[Approval], count: Count) -> bool:
+    return count.complete and not set(count.counted) <= set(ballot.sealed)
+
+
+async def _count(deps: Deps, ballot: Ballot[Approval], *, fresh: bool = False) -> Count:
+    return ballot.count(await ask_rights(deps, ballot.questions() if ballot.needs else (), fresh=fresh))
+
+
+async def _count_everywhere(deps: Deps, ballot: Ballot[Approval]) -> Count:
+    """Asks for fresh roles, and about other namespaces than the rule's, only if approvals are about to be sealed."""
+    authority = ballot.authority
+    at_home = replace(ballot, authority=replace(authority, not_releasing_in=authority.not_releasing_in[:1]))
+    count = await _count(deps, at_home)
+    if not _has_approvals_to_seal(ballot, count):
+        return count
+    elsewhere = [each for each in ballot.questions() if each.namespace != authority.namespace]
+    answers: dict[Question, bool] = {}
+    for start in range(0, len(elsewhere), _MAX_QUESTIONS):
+        answers |= (await ask_rights(deps, elsewhere[start : start + _MAX_QUESTIONS], fresh=False)).answers
+    rights = await ask_rights(deps, at_home.questions(), fresh=True)
+    return ballot.count(replace(rights, answers={**answers, **rights.answers}))
+
+
 async def environment_approvals(
     deps: Deps, environment: Environment, effective: EffectiveEnvironment
 ) -> tuple[dict[str, Any], list[Condition]]:
     """Status fields and conditions for the approvals of an Environment's rules."""
-    if environment.metadata.namespace != deps.options.root_namespace:
-        digest = rule_digest(environment, effective.promotes_from)
-        return await _approval_status(deps, environment, required_rule_approvals(effective), digest, None)
-    digest = baseline_digest(environment, deps.options.persons.settings)
-    count = await _count_approvals(deps, environment, merge_role_counts(baseline_rule_approvals(environment)), digest)
+    if environment.metadata.namespace == deps.options.root_namespace:
+        return await _baseline_approvals(deps, environment)
+    written, needs = as_written(environment), required_rule_approvals(effective)
+    if needs and written.spec.governance is not None:
+        needs = merge_role_counts([needs, written.spec.governance.approvals])
+    stack = tuple(deps.store.list(Environment, environment.metadata.namespace))
+    upstream = declared_upstream(written, stack)
+    ballot = new_rule_approvals(written, needs, rule_digest(written, upstream))
+    problem = _problem_of_edit(deps, written, effective, stack) if has_edit(environment) else ""
+    versions = await decide_version(deps, environment, ballot, ballot, promotes_from=upstream, is_valid=not problem)
+    digest_in_force = rule_digest(as_approved(environment), effective.promotes_from) if versions.edit_waits else ""
+    stays = await _stays_in_force(deps, environment, required_rule_approvals(effective), digest_in_force)
+    return _status_fields(deps, written, versions, None, problem, stays=stays)
+
+
+def _problem_of_edit(
+    deps: Deps, written: Environment, in_force: EffectiveEnvironment, stack: Sequence[Environment]
+) -> str:
+    """Why the edit would close the environment; empty if it brings no new problem."""
+    edited_stack = [written if each.metadata.name == written.metadata.name else each for each in stack]
+    effective = merge_baseline(written, in_force.baseline, edited_stack)
+    problems = (*effective.problems, missing_calendar(deps, written, effective))
+    return "; ".join(each for each in problems if each and each not in in_force.problems)
+
+
+async def _baseline_approvals(deps: Deps, baseline: Environment) -> tuple[dict[str, Any], list[Condition]]:
+    written, identities = as_written(baseline), deps.options.persons.settings
+    needs, digest = merge_role_counts(baseline_rule_approvals(written)), baseline_digest(written, identities)
+    governed = [e for e in governed_environments(deps, baseline) if e.spec.tier is baseline.spec.tier] if needs else []
+    all_needs = merge_role_counts([needs, *_own_approvals(governed, baseline)])
+    everywhere = new_rule_approvals(written, all_needs, digest, *(e.metadata.namespace for e in governed))
+    has_other_calendar = written.spec.calendar_ref != baseline.spec.calendar_ref
+    problem = missing_calendar(deps, written, merge_baseline(written, written, ())) if has_other_calendar else None
+    own = new_rule_approvals(written, needs, digest)
+    versions = await decide_version(deps, baseline, own, everywhere, is_valid=not problem)
     # The previous governance stays in effect until its removal is approved.
-    in_force = environment.spec.governance if count.approved or not count.count.needs else environment.status.governance
-    return _status_fields(deps, count, in_force)
+    is_approved = RuleStatus(written, digest, versions.count).approved and not versions.edit_waits
+    governance = written.spec.governance if is_approved or not needs else baseline.status.governance
+    needs_in_force = merge_role_counts(baseline_rule_approvals(baseline))
+    stays = await _stays_in_force(deps, baseline, needs_in_force, baseline_digest(as_approved(baseline), identities))
+    return _status_fields(deps, written, versions, governance, problem or "", stays=stays)
 
 
 async def environment_rules_approved(deps: Deps, environment: Environment, effective: EffectiveEnvironment) -> bool:
-    """Whether the current rules of an environment and its baseline are approved, checked with fresh permissions."""
-    needs = required_rule_approvals(effective)
-    rules = [(environment, rule_digest(environment, effective.promotes_from))]
-    if effective.baseline is not None:
-        rules.append((effective.baseline, baseline_digest(effective.baseline, deps.options.persons.settings)))
+    """Whether approved versions of an environment and its baseline are in force, checked with fresh permissions."""
+    needs, baseline = required_rule_approvals(effective), effective.baseline
+    rules = [(environment, rule_digest(as_approved(environment), effective.promotes_from))]
+    if baseline is not None:
+        rules.append((baseline, baseline_digest(as_approved(baseline), deps.options.persons.settings)))
     for rule, digest in rules if needs else ():
         if not (await _count_approvals(deps, rule, needs, digest, fresh=True)).approved:
             return False
     return True
 
 
-async def freeze_or_calendar_approvals(deps: Deps, rule: RuleObject) -> tuple[dict[str, Any], list[Condition]]:
-    """Status fields and conditions for the approvals of a freeze or calendar.
+async def freeze_or_calendar_approvals(
+    deps: Deps, rule: RuleObject, problem: str = ""
+) -> tuple[dict[str, Any], list[Condition]]:
+    """Status fields and conditions for the approvals of a freeze or calendar. ``problem`` is that of its edit.
 
     It needs the approvals of every environment to which it may apply.
     """
-    needs = _approvals_required_by_tiers(deps, rule)
-    governance = Governance(approvals=needs) if needs else None
-    lift = approvals_to_lift(rule) if isinstance(rule, FreezeWindow) else ()
-    return await _approval_status(deps, rule, merge_role_counts([needs, lift]), rule_digest(rule), governance)
+    written, governed, by_tier = as_written(rule), governed_environments(deps, rule), _approvals_by_tier(deps)
+    needs = merge_role_counts([*(by_tier[e.spec.tier] for e in governed), *_own_approvals(governed, rule)])
+    if rule.status.governance is not None and has_unreadable_environment(deps, rule):
+        needs = merge_role_counts([needs, rule.status.governance.approvals])
+    digest, all_needs = rule_digest(written), needs
+    if isinstance(rule, FreezeWindow):
+        # An edit that also removes the override still needs those who could grant it.
+        lifted = rule.with_fields(spec=rule.spec.with_fields(lift=as_written(rule).spec.lift))
+        all_needs = merge_role_counts([needs, approvals_to_lift(lifted), approvals_to_lift(as_written(rule))])
+    own = new_rule_approvals(written, all_needs, digest)
+    stacks = (each.metadata.namespace for each in governed)
+    everywhere = new_rule_approvals(written, all_needs if needs else (), digest, *stacks)
+    versions = await decide_version(deps, rule, own, everywhere, is_valid=not problem)
+    stays = await _stays_in_force(deps, rule, needs, rule_digest(rule))
+    return _status_fields(deps, written, versions, Governance(approvals=needs) if needs else None, problem, stays=stays)
 
 
 async def calendar_approved(deps: Deps, calendar: ReleaseCalendar, needs: Sequence[RoleCount], stack: str) -> bool:
-    """Whether the current version of a calendar has the approvals that ``stack`` needs."""
+    """Whether the version of a calendar that is in force has the approvals that ``stack`` needs."""
     return not needs or (await _count_approvals(deps, calendar, needs, rule_digest(calendar), stack)).approved
 
 
@@ -115,38 +259,50 @@ async def lift_approved(deps: Deps, freeze: FreezeWindow) -> bool:
     return count.approved
 
 
-def _approvals_required_by_tiers(deps: Deps, rule: RuleObject) -> tuple[RoleCount, ...]:
-    root, own = deps.options.root_namespace, rule.metadata.namespace
-    baselines = tuple(deps.store.list(Environment, root))
-    tiers = {b.spec.tier: baseline_rule_approvals(baseline_for_tier(baselines, b.spec.tier)) for b in baselines}
-    if not any(any(rules) for rules in tiers.values()):
-        return ()
-    environments = [
-        e for e in deps.store.list(Environment, None if own == root else own) if e.metadata.namespace != root
-    ]
-    rules = [required for e in environments for required in tiers.get(e.spec.tier, ())]
-    return merge_role_counts([*rules, *(e.spec.governance.approvals for e in environments if e.spec.governance)])
+def _approvals_by_tier(deps: Deps) -> dict[Tier, tuple[RoleCount, ...]]:
+    """The tiers whose rules need approval."""
+    baselines = tuple(deps.store.list(Environment, deps.options.root_namespace))
+    needs = {tier: merge_role_counts(baseline_rule_approvals(baseline_for_tier(baselines, tier))) for tier in Tier}
+    return {tier: approvals for tier, approvals in needs.items() if approvals}
 
 
-async def _approval_status(
-    deps: Deps, rule: RuleObject, needs: Sequence[RoleCount], digest: str, governance: Governance | None
-) -> tuple[dict[str, Any], list[Condition]]:
-    return _status_fields(deps, await _count_approvals(deps, rule, needs, digest), governance)
+def governed_environments(deps: Deps, rule: RuleObject) -> list[Environment]:
+    """The environments whose rules need approval, in the stacks to which a rule may apply."""
+    root, own, tiers = deps.options.root_namespace, rule.metadata.namespace, _approvals_by_tier(deps)
+    environments = deps.store.list(Environment, None if own == root else own) if tiers else ()
+    return [each for each in environments if each.metadata.namespace != root and each.spec.tier in tiers]
+
+
+def _own_approvals(environments: Iterable[Environment], rule: RuleObject) -> list[tuple[RoleCount, ...]]:
+    """What environments require beyond their baselines. One that nobody has approved cannot hold up an edit."""
+    entitled = (each for each in environments if each.status.in_force is not None or rule.status.in_force is None)
+    return [each.spec.governance.approvals for each in entitled if each.spec.governance]
 
 
 async def _count_approvals(
     deps: Deps, rule: RuleObject, needs: Sequence[RoleCount], digest: str, *stacks: str, fresh: bool = False
 ) -> RuleStatus:
-    ballot = rule_approvals(rule, needs, digest, *stacks)
-    rights = await ask_rights(deps, ballot.questions() if needs else (), fresh=fresh)
-    return RuleStatus(rule, digest, ballot.count(rights))
+    return RuleStatus(rule, digest, await _count(deps, rule_approvals(rule, needs, digest, *stacks), fresh=fresh))
+
+
+async def _stays_in_force(deps: Deps, rule: RuleObject, needs: Sequence[RoleCount], digest: str) -> bool:
+    """Whether gate Rules accepts the last approved version, for which it computes ``digest``."""
+    if rule.status.in_force is None or rule.status.in_force.plan_digest != digest:
+        return False
+    needs_none = isinstance(rule, FreezeWindow) and not freeze_was_edited(rule)
+    return needs_none or (await _count_approvals(deps, rule, needs, digest)).approved
 
 
 def _status_fields(
-    deps: Deps, status: RuleStatus, governance: Governance | None
+    deps: Deps, rule: RuleObject, versions: Versions, governance: Governance | None, problem: str, *, stays: bool
 ) -> tuple[dict[str, Any], list[Condition]]:
-    rule, needs = status.rule, status.count.needs
-    new = isinstance(rule, FreezeWindow) and not freeze_was_edited(rule)
+    status, needs, in_force = (
+        RuleStatus(rule, versions.digest or "", versions.count),
+        versions.count.needs,
+        versions.in_force,
+    )
+    generation = in_force.generation if in_force is not None and not versions.edit_waits else rule.metadata.generation
+    new = isinstance(rule, FreezeWindow) and generation == 1
     open_ = status.approved or new or not needs
     update = {
         "plan_digest": status.digest if needs else None,
@@ -156,14 +312,16 @@ def _status_fields(
         "how_to_approve": status.approve_command if needs and not open_ and not status.count.rejected_by else None,
         "governance": governance,
         "observed": first_seen(rule.status.approvals, rule.status.observed, deps.clock.now()),
-        "approved_spec": last_approved_spec(
-            rule, rule.status.approved_spec, approved=status.approved, digest=status.digest
-        )
-        if needs
-        else None,
+        "approved_spec": versions.approved_spec,
+        "in_force": in_force,
     }
     if not needs and find(rule.status.conditions, reasons.APPROVED) is None:
         return update, []
+    effect = "no release may enter where it applies"
+    if stays and in_force is not None and versions.edit_waits:
+        effect = f"version {in_force.generation} stays in force"
+    elif isinstance(rule, FreezeWindow) and governance is None:
+        effect = "the freeze stays in effect"
     if not needs:
         reason, message = reasons.NOT_APPLICABLE, "no approval is required"
     elif new:
@@ -171,16 +329,16 @@ def _status_fields(
             reasons.EFFECTIVE_IMMEDIATELY,
             "a new freeze takes effect immediately; only later edits need approval",
         )
+    elif problem and versions.edit_waits and not status.count.rejected_by:
+        open_, reason = False, reasons.EDIT_INVALID
+        message = f"version {generation} has to be corrected: {problem}; until then, {effect}"
     elif status.approved:
         reason, message = reasons.APPROVED, f"approved by {', '.join(status.count.people)}"
     else:
-        rejected = bool(status.count.rejected_by)
-        reason = reasons.RULES_REJECTED if rejected else reasons.RULE_APPROVALS_MISSING
-        stays_in_effect = isinstance(rule, FreezeWindow) and governance is None
-        effect = "the freeze stays in effect" if stays_in_effect else "no release may enter where it applies"
+        reason = reasons.RULES_REJECTED if status.count.rejected_by else reasons.RULE_APPROVALS_MISSING
         message = f"{status.missing}; until then, {effect}"
-    generation = rule.metadata.generation
-    return update, [condition(reasons.APPROVED, open_, reason, message, generation=generation, now=deps.clock.now())]
+    now = deps.clock.now()
+    return update, [condition(reasons.APPROVED, open_, reason, message, generation=rule.metadata.generation, now=now)]
 
 
 async def refresh_calendar(deps: Deps, stack: str, effective: EffectiveEnvironment) -> None:
@@ -217,7 +375,7 @@ async def assign_trains(
     """The trains of ``release``, and when to assign them again.
 
     A new release gets a train. It moves to the next one only if its train departs while a promotion is waiting.
-    Where rules need approval, a calendar that is not approved changes nothing.
+    Where rules need approval, a calendar without an approved version changes nothing.
     """
     stack, now = release.metadata.namespace, deps.clock.now()
     rows = {row.calendar: row for row in release.status.trains}
@@ -285,7 +443,7 @@ async def record_use(deps: Deps, standard: StandardChange, change: ChangeRequest
         stack=promotion.metadata.namespace,
         change=change.metadata.name,
         promotion_uid=promotion.metadata.uid,
-        generation=standard.metadata.generation,
+        generation=as_approved(standard).metadata.generation,
         at=deps.clock.now(),
     )
     rows = (*uses_of(deps, standard), use)[-MOST_USES:]

@@ -66,8 +66,10 @@ async def check_configuration(
     meta, baseline = environment.metadata, effective.baseline
     requests = {target.application: _request(deps, target) for target in targets}
     inputs = (
-        meta.generation,
-        (baseline.metadata.uid, baseline.metadata.generation) if baseline is not None else None,
+        (meta.generation, environment.status.in_force),
+        (baseline.metadata.uid, baseline.metadata.generation, baseline.status.in_force)
+        if baseline is not None
+        else None,
         [(target.namespace, target.promotion_uid) for target in targets],
         requests,
     )

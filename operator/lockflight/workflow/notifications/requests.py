@@ -8,7 +8,7 @@ from typing import Final
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.cluster import Cluster
 from lockflight.api.environment import Environment
-from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.kinds import RULE_MODELS
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
@@ -115,7 +115,8 @@ def held_back(deps: Deps, freeze: FreezeWindow, namespace: str) -> list[str]:
     }
     releases = [release for stack in selected_stacks for release in deps.store.list(Release, stack)]
     applications = {(r.metadata.namespace, r.metadata.name): r.spec.application for r in releases}
-    return held_releases(freeze, changes, promotions, tiers, applications)
+    held = (held_releases(each, changes, promotions, tiers, applications) for each in versions_in_force([freeze]))
+    return list(dict.fromkeys(name for names in held for name in names))
 
 
 def appointments(deps: Deps, items: Iterable[Item]) -> tuple[Entry, ...]:

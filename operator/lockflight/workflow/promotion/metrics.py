@@ -11,7 +11,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.api.common import find, format_duration, parse_duration
-from lockflight.api.freezewindow import FreezeWindow, OnRunning
+from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion, PromotionStatus, VerificationStatus
 from lockflight.policy.analysis.measuring import (
     describe_analysis,
@@ -181,7 +181,7 @@ def _report_outage(deps: Deps, before: Promotion, after: Promotion) -> None:
 
 async def _is_aborted_by_freeze(deps: Deps, promotion: Promotion) -> bool:
     freezes = deps.store.list_cached(FreezeWindow, deps.options.root_namespace, promotion.metadata.namespace)
-    if not any(freeze.spec.on_running is OnRunning.ABORT for freeze in freezes):
+    if not any(freeze.spec.on_running is OnRunning.ABORT for freeze in versions_in_force(freezes)):
         return False
     return aborting_freeze(await gatherer.snapshot_without_helm(deps, promotion), deps.clock.now()) is not None
 

@@ -18,7 +18,8 @@ from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.kinds import AnyObject
+from lockflight.api.in_force import InForce
+from lockflight.api.kinds import AnyObject, Rule
 from lockflight.api.notifier import Notifier
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -286,7 +287,12 @@ def _outline(obj: AnyObject) -> object:
 
 def relevant(obj: AnyObject) -> tuple[object, ...]:
     """The part of an object that other reconciliations depend on."""
-    return obj.metadata.uid, obj.metadata.generation, _of_status(obj)
+    return obj.metadata.uid, obj.metadata.generation, version_in_force(obj), _of_status(obj)
+
+
+def version_in_force(obj: AnyObject) -> InForce | None:
+    """With the generation, this says which spec an object has: an approved edit changes it without a new generation."""
+    return obj.status.in_force if isinstance(obj, Rule) else None
 
 
 def _of_status(obj: AnyObject) -> object:

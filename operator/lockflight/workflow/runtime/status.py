@@ -40,6 +40,8 @@ async def write_status(deps: Deps, obj: T, status: object, *, guarded: bool = Fa
     patch = merge_patch(old.dump(replaced), new.dump(replaced))
     if not patch:
         return obj
+    # The approval of a rule must not reach another object of the same name.
+    guarded = guarded or "inForce" in patch
     written = await deps.hub.patch_status(
         obj.kind,
         obj.metadata.namespace,
