@@ -125,14 +125,14 @@ class Bank(FakeWorld):
         await self.create("ChangeRequest", name, spec)
         await self.settle()
 
-    def read(self, *arguments: str, namespace: str = "payments") -> Result:
+    def read(self, *arguments: str, namespace: str | None = None) -> Result:
         """What a person sees who runs a command now, and may not read Secrets."""
         api = FakeApi(*(json.loads(json.dumps(raw)) for raw in self.cluster.all_raw()))
         for space in self.cluster.namespaces.values():
             api.put(
                 {"kind": "Namespace", "metadata": {"name": space.name, "namespace": "", "labels": dict(space.labels)}}
             )
-        api.namespace = namespace
+        api.namespace = namespace or self.stack
         clock = Clock()
         clock.time = self.clock.now()
         return run(api, *arguments, clock=clock)

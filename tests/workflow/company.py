@@ -1,17 +1,24 @@
 """A company under the rules that ``process init`` writes, with the real chart and the operator in memory."""
 
-from collections.abc import Mapping
+import copy
+import itertools
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from datetime import UTC, datetime
+from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.cli.stack import render_stack
 from lockflight.policy.approvals.external import running_verifications
 from tests.documents import parsed
+from tests.fakes import RecordingMetrics
 from tests.unit.charts import helm
 from tests.unit.cli.fakes import Clock, FakeApi, data, run
 from tests.workflow.bank import BOARD, Bank
+from tests.workflow.terminal import run_as
 from tests.workflow.world import ROOT, FakeWorld
 
 HELM = str(helm.HELM)
@@ -21,15 +28,48 @@ TESTS = frozenset({"regression", "performance", "security"})
 class Company(Bank):
     """A company that has applied its new process. Its CI reports every test as passed, except the ``unreported``."""
 
-    def __init__(self, folder: Path, now: str, *options: str) -> None:
+    def __init__(self, folder: Path, now: str, *options: str, teams: Sequence[str] = ("payments",)) -> None:
         FakeWorld.__init__(self)
-        self.folder = folder
+        self.folder, self.stack = folder, teams[0]
         self.unreported: set[str] = set()
         self.clock.move_to(datetime.fromisoformat(now).replace(tzinfo=UTC))
         place = ("--time-zone", "Europe/Berlin", "--country", "DE")
-        self.process_command("init", "--team", "payments", *place, *options, "--offline", "--helm", HELM)
+        named = (f"--team={team}" for team in teams)
+        self.process_command("init", *named, *place, *options, "--offline", "--helm", HELM)
         self.apply_text((folder / "rules.yaml").read_text())
-        self.apply_text(render_stack(HELM, ROOT, parsed((folder / "teams/payments.yaml").read_text())[0]))
+        for team in teams:
+            self.apply_text(_rendered_stack((folder / f"teams/{team}.yaml").read_text()))
+
+    @contextmanager
+    def team(self, name: str) -> Iterator[None]:
+        """Within the block, all steps and questions are about that team's stack and its application."""
+        before, self.stack = self.stack, name
+        try:
+            yield
+        finally:
+            self.stack = before
+
+    async def run(self, person: str, line: str, *, exit_code: int | None = 0) -> str:
+        """Run a command line as that person, and let the operator work. Returns all that it printed.
+
+        An ``exit_code`` of None accepts any.
+        """
+        result = await run_as(self, person, shlex.split(line.removeprefix("lockflight ")), self.stack)
+        assert exit_code in (None, result.exit_code), f"{line}: exit code {result.exit_code}\n{result.output}"
+        await self.settle()
+        return result.output
+
+    async def copy(self) -> Self:
+        """The same company in a world of its own, with an operator that has just started."""
+        versions = self.cluster._versions
+        not_copyable = {
+            id(self.process): None,
+            id(self.metrics): RecordingMetrics(),
+            id(versions): itertools.count(next(versions)),
+        }
+        twin = copy.deepcopy(self, not_copyable)
+        await twin.restart()
+        return twin
 
     async def settle(self) -> None:
         await super().settle()
@@ -86,7 +126,7 @@ class Company(Bank):
                 )
 
     async def tested(self, version: str, **spec: object) -> str:
-        release = await self.build("payments", version, **spec)
+        release = await self.build(self.stack, version, **spec)
         await self.sign_off(f"{release}-system-test", "quinn", "qa")
         await self.promote(release, "uat")
         await self.settle()
@@ -94,7 +134,7 @@ class Company(Bank):
 
     async def approved(self, name: str, release: str, strategy: str = "Uninstall", **spec: object) -> str:
         await self.ask(name, release, strategy, **spec)
-        self.decide("ChangeRequest", "payments", name, *BOARD)
+        self.decide("ChangeRequest", self.stack, name, *BOARD)
         promotion = await self.promote(release, "production")
         await self.settle()
         return promotion
@@ -103,15 +143,45 @@ class Company(Bank):
         return {each["rule"] for each in data(self.read("process", "check", "-o", "json"))["approvals"]}
 
 
-async def live(folder: Path) -> Company:
+@cache
+def _rendered_stack(values: str) -> str:
+    return render_stack(HELM, ROOT, parsed(values)[0])
+
+
+_LIVE: dict[tuple[str, ...], tuple[Company, dict[Path, str]]] = {}
+"""By teams: the company that ``live`` hands out copies of, and its files."""
+
+
+async def live(folder: Path, teams: tuple[str, ...] = ("payments",)) -> Company:
     """February 1, with 1.0.0 in production. Train 2027.02 has its cut-off on the 15th, UAT 16th, production 23rd."""
-    company = Company(folder, "2027-01-11T09:00", "--first-release", "2027-01-26")
+    if teams not in _LIVE:
+        original = await _after_first_train(folder, teams)
+        _LIVE[teams] = original, _files_in(folder)
+    original, files = _LIVE[teams]
+    for name, text in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+    company = await original.copy()
+    company.folder = folder
+    return company
+
+
+def _files_in(folder: Path) -> dict[Path, str]:
+    return {each.relative_to(folder): each.read_text() for each in folder.rglob("*") if each.is_file()}
+
+
+async def _after_first_train(folder: Path, teams: Sequence[str]) -> Company:
+    company = Company(folder, "2027-01-11T09:00", "--first-release", "2027-01-26", teams=teams)
     await company.settle()
     await company.approve_rules()
-    release = await company.tested("1.0.0")
+    for team in teams:
+        with company.team(team):
+            await company.tested("1.0.0")
     await company.until("2027-01-20")
-    await company.accept(release, "business")
-    await company.approved("chg-1", release)
+    for team in teams:
+        with company.team(team):
+            await company.accept(f"{team}-1.0.0", "business")
+            await company.approved("chg-1", f"{team}-1.0.0")
     await company.until("2027-01-26")
     await company.until("2027-02-01")
     assert await company.running("production") == {"app": "1.0.0"}

@@ -1,9 +1,13 @@
 """A person who types what Lockflight has printed, with a kubeconfig whose current namespace is another one."""
 
 import asyncio
+import itertools
 import json
-from collections.abc import Mapping
+import uuid
+from collections.abc import Mapping, Sequence
 from datetime import timedelta
+
+from click.testing import Result
 
 from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.kinds import BY_NAME
@@ -34,11 +38,24 @@ class _Api(FakeApi):
     def refresh(self) -> None:
         stored = self.world.cluster.all_raw()
         self.objects = {(o["kind"], o["metadata"]["namespace"], o["metadata"]["name"]): o for o in stored}
+        for each in self.world.cluster.namespaces.values():
+            metadata = {"name": each.name, "namespace": "", "labels": dict(each.labels)}
+            self.objects["Namespace", "", each.name] = {"kind": "Namespace", "metadata": metadata}
 
     def put(self, manifest) -> None:
-        manifest["metadata"].setdefault("annotations", {}).setdefault(CREATOR_ANNOTATION, self.person)
+        meta = manifest["metadata"]
+        if (manifest["kind"], meta["namespace"], meta["name"]) not in self.objects:
+            meta.setdefault("annotations", {}).setdefault(CREATOR_ANNOTATION, self.person)
+            meta["uid"] = str(uuid.uuid4())
         self.world.cluster.put(manifest)
         self.refresh()
+
+    def create(self, kind, namespace, body):
+        if prefix := body["metadata"].get("generateName"):
+            names = (f"{prefix}x7k{number}p" for number in itertools.count(2))
+            name = next(each for each in names if (kind.name, namespace, each) not in self.objects)
+            body = {**body, "metadata": {"name": name, **body["metadata"]}}
+        return super().create(kind, namespace, body)
 
     def append(self, kind, namespace, name, field, entry):
         self.objects[kind.name, namespace, name]["status"].setdefault(field, [])
@@ -71,16 +88,22 @@ async def work(world: FakeWorld, seconds: float = 1) -> None:
         await world.settle()
 
 
+async def run_as(world: FakeWorld, person: str, arguments: Sequence[str], namespace: str = _Api.namespace) -> Result:
+    """Run a command, and answer its question with yes. Neither RBAC nor admission policies refuse anything."""
+    api = _Api(world, person)
+    api.namespace = namespace
+    return await asyncio.to_thread(run, api, *arguments, clock=_Clock(api), stdin="y\n", terminal=True)
+
+
 async def type_in(
     world: FakeWorld, words: list[str], person: str, typed: Mapping[str, str] = TYPED, *, with_notes: bool = False
 ) -> str:
     """Fill in the placeholders of a printed command, run it, and answer its question with yes. Returns its output."""
     assert problem_of(words) is None, f"{' '.join(words)}: {problem_of(words)}"
     filled = [PLACEHOLDER.sub(lambda found: {**TYPED, **typed}[found[0]], word) for word in words]
-    api = _Api(world, person)
     if filled[0] == "kubectl":
-        return _objects_named_by(api, filled)
-    result = await asyncio.to_thread(run, api, *filled[1:], clock=_Clock(api), stdin="y\n", terminal=True)
+        return _objects_named_by(_Api(world, person), filled)
+    result = await run_as(world, person, filled[1:])
     assert result.exit_code == 0, f"{' '.join(filled)}: {result.output}"
     assert result.stdout.strip(), f"{' '.join(filled)}: {result.output}"
     return result.output if with_notes else result.stdout
