@@ -10,6 +10,7 @@ from structlog.testing import capture_logs
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import API_VERSION
+from lockflight.insight.audit import rules_on
 from lockflight.policy.audit.archive import LEGAL_HOLD_PREFIX, RESTORE_PREFIX, record_path, restore_order
 from lockflight.policy.audit.chain import head_of
 from lockflight.policy.backup.format import backup_path
@@ -194,10 +195,8 @@ async def _approve_rule(hub: Hub, namespace: str) -> None:
     await hub.settle()
 
 
-@pytest.mark.parametrize(("is_approved_later", "reason"), [(False, "Passed"), (True, "RuleApprovalsMissing")])
-async def test_the_version_in_force_is_restored_unless_it_was_replaced(
-    old: Hub, is_approved_later: bool, reason: str
-) -> None:
+@pytest.mark.parametrize("later", ["", "approval", "edit"])
+async def test_the_version_in_force_is_restored_unless_the_rule_changed_later(old: Hub, later: str) -> None:
     metadata = {"name": "production", "namespace": ROOT, "annotations": {"lockflight.dev/creator": "petra"}}
     spec = {"tier": "Production", "governance": {"approvals": [{"role": "board"}]}}
     await old.write({"apiVersion": API_VERSION, "kind": "Environment", "metadata": metadata, "spec": spec})
@@ -206,16 +205,21 @@ async def test_the_version_in_force_is_restored_unless_it_was_replaced(
     await old.edit("Environment", "production", soak="24h")
     await old.advance(minutes=1)
     await old.back_up()
-    if is_approved_later:
-        await _approve_rule(old, "payments")
+    soak = "48h" if later == "edit" else "24h"
+    await old.edit("Environment", "production", soak=soak)
+    await (_approve_rule(old, "payments") if later == "approval" else old.settle())
 
     new = await old.lose()
-    await new.edit("Environment", "production", soak="24h")
+    await new.edit("Environment", "production", soak=soak)
     assert (await new.restore()).state is State.DONE
     await new.resume()
     promotion = await new.promote(NEXT, "production")
     await new.settle()
-    assert (await new.gate(promotion, "Rules"), await new.findings()) == (reason, [])
+    assert await new.gate(promotion, "Rules") == ("RuleApprovalsMissing" if later else "Passed")
+
+    await _approve_rule(new, "payments")
+    assert soak in {record.spec.facts["spec"].get("soak") for record in rules_on(new.records(), new.clock.now())}
+    assert await new.findings() == []
 
 
 def _edit(hub: Hub, path: str) -> None:

@@ -337,7 +337,10 @@ class _Planner:
         status = manifest["status"]
         if objection := self._trail.objection(obj):
             # A stricter version may have replaced the one that was in force.
-            status.pop("inForce", None)
+            in_force = status.pop("inForce", None)
+            if in_force and in_force["generation"] != manifest["metadata"]["generation"]:
+                # The record of this generation says that the earlier one stays in force.
+                manifest["metadata"]["generation"] += 1
             # New entries must not take the place of recorded ones. In a new generation, none of the old ones counts.
             for spec in self._trail.later_by_uid.get(obj.metadata.uid, ()):
                 if spec.action in _WORDS and spec.facts.get("index") == len(status.get("approvals", ())):
