@@ -9,6 +9,7 @@ agent:
 
 image:
   # The same image as on the hub.
+  # lockflight/lockflight is a placeholder, which is never pulled by tag.
   repository: lockflight/lockflight
   # Default: the chart's appVersion.
   tag: ""
@@ -30,6 +31,8 @@ admission:
   webhook:
     enabled: true
     replicas: 2
+    # Merged into requests of 10m and 96Mi, and a limit of 256Mi.
+    resources: {}
     # The API server has to reach the pods on this port. GKE's firewall allows 10250.
     port: 10250
     # For an API server that cannot reach pods, as on EKS with Calico's or Cilium's overlay network. Needs another port.

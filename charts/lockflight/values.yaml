@@ -2,6 +2,7 @@
 
 image:
   # Repository of the image built with the Dockerfile.
+  # lockflight/lockflight is a placeholder, which is never pulled by tag.
   repository: lockflight/lockflight
   # Default: the chart's appVersion.
   tag: ""
@@ -12,6 +13,9 @@ image:
   pullPolicy: IfNotPresent
 
 imagePullSecrets: []
+
+# 1, or 0 if you run the operator outside of the cluster, as the demo does.
+replicas: 1
 
 serviceAccount:
   # The admission policies identify the operator by this name.
@@ -159,7 +163,7 @@ proxy:
   # A Secret with the keys username and password, if the proxy needs a login.
   secretName: ""
 
-# More environment variables: [{name: …, value: …}]
+# More environment variables: [{name: …, value: …}], or with valueFrom.
 extraEnv: []
 
 crds:
@@ -174,6 +178,8 @@ admission:
   webhook:
     enabled: true
     replicas: 2
+    # Merged into requests of 10m and 96Mi, and a limit of 256Mi.
+    resources: {}
     # The API server has to reach the pods on this port. GKE's firewall allows 10250.
     port: 10250
     # For an API server that cannot reach pods, as on EKS with Calico's or Cilium's overlay network. Needs another port.

@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 spec:
   podSelector:
     matchLabels:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -67,7 +67,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -82,7 +82,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -97,7 +97,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-access-operate: 'true'
     lockflight.dev/aggregate-to-access-edit: 'true'
 rules:
@@ -135,7 +135,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -258,7 +258,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -271,7 +271,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -284,7 +284,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -297,7 +297,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -310,7 +310,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -323,7 +323,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -336,7 +336,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -349,7 +349,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -362,7 +362,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -375,7 +375,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -388,7 +388,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -401,7 +401,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -414,7 +414,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -427,7 +427,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -440,7 +440,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-viewer: 'true'
     lockflight.dev/aggregate-to-release-manager: 'true'
     lockflight.dev/aggregate-to-approver: 'true'
@@ -491,7 +491,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-release-manager: 'true'
 rules:
 - apiGroups:
@@ -534,7 +534,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -577,7 +577,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -600,7 +600,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-cab: 'true'
 rules:
 - apiGroups:
@@ -620,7 +620,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-emergency-cab: 'true'
 rules:
 - apiGroups:
@@ -640,7 +640,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-signer: 'true'
 rules:
 - apiGroups:
@@ -659,7 +659,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-attester: 'true'
     lockflight.dev/aggregate-to-waiver: 'true'
 rules:
@@ -680,7 +680,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-deputy: 'true'
 rules:
 - apiGroups:
@@ -699,7 +699,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-relay: 'true'
 rules:
 - apiGroups:
@@ -719,7 +719,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-governor: 'true'
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
@@ -745,7 +745,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
 - apiGroups:
@@ -777,7 +777,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
 - apiGroups:
@@ -805,7 +805,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-incident-manager: 'true'
 rules:
 - apiGroups:
@@ -830,7 +830,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
     lockflight.dev/aggregate-to-auditor: 'true'
 rules:
 - apiGroups:
@@ -885,7 +885,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -903,7 +903,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -922,7 +922,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -948,7 +948,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -967,7 +967,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -990,7 +990,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1008,7 +1008,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1026,7 +1026,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1044,7 +1044,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 spec:
   selector:
     app.kubernetes.io/name: lockflight
@@ -1063,7 +1063,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
 spec:
   replicas: 1
   strategy:
@@ -1091,7 +1091,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: lockflight
-        image: lockflight/lockflight:0.2.0
+        image: lockflight/lockflight@sha256:0000000000000000000000000000000000000000000000000000000000000000
         imagePullPolicy: IfNotPresent
         command:
         - python

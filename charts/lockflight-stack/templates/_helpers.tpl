@@ -1,7 +1,7 @@
 {{- define "stack.labels" -}}
 app.kubernetes.io/part-of: lockflight
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-._" }}
 {{- end }}
 
 {{/* Annotations that keep Argo CD and Flux from deleting an object, and from reporting that it is missing in Git. */}}

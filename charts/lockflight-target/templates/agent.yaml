@@ -34,7 +34,7 @@ spec:
       containers:
       - name: agent
         image: {{ include "lockflight.image" . | quote }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
+        imagePullPolicy: {{ include "lockflight.pullPolicy" $ }}
         command: [python, -m, lockflight.agent]
         env:
         {{- range $name, $key := dict "CLUSTER" "cluster" "HUB_URL" "url" }}

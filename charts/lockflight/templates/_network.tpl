@@ -74,7 +74,7 @@ that pod connects. dict root, pod (operator, web, connector, or webhook).
 {{- if ne .pod "webhook" }}
 {{- $urls = append $urls (include "lockflight.network.proxy" .root) }}
 {{- range $values.extraEnv }}
-{{- if regexMatch `^https?://` .value }}{{ $urls = append $urls .value }}
+{{- if regexMatch `^https?://` (.value | default "") }}{{ $urls = append $urls .value }}
 {{- else if and .value (has .name (list "HTTPS_PROXY" "HTTP_PROXY")) }}{{ $urls = append $urls (print "http://" .value) }}{{ end }}
 {{- end }}
 {{- end }}

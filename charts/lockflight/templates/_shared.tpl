@@ -10,7 +10,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ include "lockflight.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-._" }}
 {{- end }}
 
 {{/* MutatingAdmissionPolicy is v1 from Kubernetes 1.36 on. Determined by version, because `helm template` does not know the APIs of the server. */}}
@@ -172,4 +172,13 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- else -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end -}}
+{{- end }}
+
+{{/* Not empty if the image is only a placeholder. On Docker Hub, that name is not ours, so no tag of it is pulled. */}}
+{{- define "lockflight.placeholderImage" -}}
+{{- if and (eq .Values.image.repository "lockflight/lockflight") (not .Values.image.digest) }}true{{ end }}
+{{- end }}
+
+{{- define "lockflight.pullPolicy" -}}
+{{- if include "lockflight.placeholderImage" . }}Never{{ else }}{{ .Values.image.pullPolicy }}{{ end }}
 {{- end }}

@@ -44,7 +44,7 @@ spec:
       containers:
       - name: connector
         image: {{ include "lockflight.image" $ | quote }}
-        imagePullPolicy: {{ $.Values.image.pullPolicy }}
+        imagePullPolicy: {{ include "lockflight.pullPolicy" $ }}
         command: [python, -m, lockflight.connector.main]
         env:
         - {name: LOCKFLIGHT_CONNECTOR_ROOT_NAMESPACE, value: {{ $.Release.Namespace | quote }}}

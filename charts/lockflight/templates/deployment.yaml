@@ -12,7 +12,7 @@ metadata:
     lockflight.dev/chart-contents: {{ include "lockflight.contents" . }}
   {{- end }}
 spec:
-  replicas: 1
+  replicas: {{ dig "replicas" 1 .Values.AsMap }}
   strategy: {type: Recreate}
   selector:
     matchLabels: {{- include "lockflight.selector" . | nindent 6 }}
@@ -48,7 +48,7 @@ spec:
       containers:
       - name: lockflight
         image: {{ include "lockflight.image" . | quote }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
+        imagePullPolicy: {{ include "lockflight.pullPolicy" $ }}
         command: [python, -m, lockflight.main]
         env:
         - {name: LOCKFLIGHT_ROOT_NAMESPACE, value: {{ .Release.Namespace | quote }}}

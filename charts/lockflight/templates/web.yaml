@@ -69,7 +69,7 @@ spec:
       containers:
       - name: web
         image: {{ include "lockflight.image" $ | quote }}
-        imagePullPolicy: {{ $.Values.image.pullPolicy }}
+        imagePullPolicy: {{ include "lockflight.pullPolicy" $ }}
         command: [python, -m, lockflight.web.main]
         env:
         - {name: LOCKFLIGHT_WEB_ADDRESS, value: {{ $address | quote }}}

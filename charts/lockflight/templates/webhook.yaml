@@ -143,7 +143,7 @@ spec:
       containers:
       - name: webhook
         image: {{ include "lockflight.image" . | quote }}
-        imagePullPolicy: {{ .Values.image.pullPolicy }}
+        imagePullPolicy: {{ include "lockflight.pullPolicy" $ }}
         command: [python, -m, lockflight.webhook]
         env:
         - {name: LOCKFLIGHT_WEBHOOK_PORT, value: {{ $port | quote }}}
@@ -167,9 +167,8 @@ spec:
         lifecycle:
           # Until the API server has stopped sending requests to this pod.
           preStop: {sleep: {seconds: 5}}
-        resources:
-          requests: {cpu: 10m, memory: 96Mi}
-          limits: {memory: 256Mi}
+        {{- $resources := dict "requests" (dict "cpu" "10m" "memory" "96Mi") "limits" (dict "memory" "256Mi") }}
+        resources: {{- mergeOverwrite $resources (dig "resources" dict $values) | toYaml | nindent 10 }}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

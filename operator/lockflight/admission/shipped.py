@@ -210,11 +210,13 @@ def files(root: Path, helm: Path) -> Iterator[tuple[Path, str]]:
         yield manifests / "crds" / path.name, text
         yield chart_files / "crds" / path.name, _with_keep_policy(text)
     yield manifests / "crds" / KUSTOMIZATION, _kustomization([path.name for path in crds])
+    # Overlays find the image by its name, which is not ours on Docker Hub. No image has this digest.
+    no_image = f"--set=image.digest=sha256:{'0' * 64}"
     operator = _render(
-        helm, root / "charts/lockflight", "lockflight", "--set=crds.install=false,admission.enabled=false"
+        helm, root / "charts/lockflight", "lockflight", no_image, "--set=crds.install=false,admission.enabled=false"
     )
     yield manifests / "install/operator.yaml", dump(operator)
-    older = ("--kube-version=1.35.0", "--show-only=templates/webhook.yaml")
+    older = (no_image, "--kube-version=1.35.0", "--show-only=templates/webhook.yaml")
     yield (
         manifests / "install-with-webhook/webhook.yaml",
         dump(_render(helm, charts / "lockflight", "lockflight", *older)),
