@@ -32,7 +32,8 @@ def install_plugin(plugins: Path) -> None:
     """Write the plugin into the folder where Helm looks for plugins."""
     folder = plugins / PLUGIN
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    command = {"command": sys.executable, "args": ["-I", "-m", __name__]}
+    # Helm splits the command at spaces, which Python's path may have, but not its arguments.
+    command = {"command": "/usr/bin/env", "args": [sys.executable, "-I", "-m", __name__]}
     description = {
         "apiVersion": "v1",
         "type": "postrenderer/v1",

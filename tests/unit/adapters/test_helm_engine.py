@@ -79,7 +79,8 @@ def flaky_engine(folder: Path, failures: int) -> HelmCommands:
     """Its first starts fail. After that, it answers each command with its arguments. The helm program says nothing."""
     script = folder / "engine"
     script.write_text(
-        f"""#!{sys.executable} -S
+        f"""#!/bin/sh
+"exec" "{sys.executable}" "-S" "$0" "$@"
 import json, sys
 with open({str(folder / "starts")!r}, "a") as starts:
     starts.write("x")
