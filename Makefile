@@ -11,13 +11,20 @@ KUBERNETES ?= 1.31 1.34
 WORKERS  ?= 4
 PARALLEL := --dist loadgroup --no-loadscope-reorder -n
 
-# Which cluster: kind when asked for, else the one that KUBECONFIG names, else an embedded one.
+# Only make's command line chooses an existing cluster: many people export KUBECONFIG, or CLUSTER, in their profile.
 ifneq ($(KIND),)
-export LOCKFLIGHT_CLUSTER := kind
-else ifneq ($(KUBECONFIG),)
-export LOCKFLIGHT_CLUSTER := kubeconfig
+CLUSTER := kind
+else ifeq ($(and $(KUBECONFIG),$(origin KUBECONFIG)),command line)
+CLUSTER := kubeconfig
 else
-export LOCKFLIGHT_CLUSTER := embedded
+CLUSTER := embedded
+endif
+ifeq ($(filter embedded kind kubeconfig,$(CLUSTER)),)
+$(error CLUSTER=$(CLUSTER) is not supported: use embedded, kubeconfig, or kind)
+endif
+export LOCKFLIGHT_CLUSTER := $(CLUSTER)
+ifneq ($(CLUSTER),kubeconfig)
+unexport KUBECONFIG
 endif
 
 # A cluster of somebody else needs no control plane of ours, and knows neither our audit log nor pods that fail on demand.
@@ -34,23 +41,29 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup name-cluster venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@printf '\n  Clusters: embedded by default; KUBECONFIG=… uses that cluster, KIND=1 a new one in Docker.\n'
+	@printf '\n  Clusters: embedded by default. Add CLUSTER=kubeconfig for your current context, or CLUSTER=kind for a new one in Docker.\n'
 
-setup: ## Install the virtual environment and the programs of the control plane (other targets run this if needed)
+setup: name-cluster ## Install the virtual environment and the programs of the control plane (other targets run this if needed)
 	@$(PYTHON) tools/bootstrap.py $(PROGRAMS)
-ifneq ($(LOCKFLIGHT_CLUSTER),embedded)
-	@echo 'cluster: $(LOCKFLIGHT_CLUSTER) $(if $(KIND),,$(KUBECONFIG))'
+
+name-cluster:
+ifeq ($(CLUSTER),kubeconfig)
+	@command -v kubectl >/dev/null || $(PYTHON) tools/bootstrap.py --demo --only kubectl
+	@context=$$(PATH="$$PATH:.tools/bin" kubectl config current-context) && \
+	  echo "Cluster: context $$context of your kubeconfig. What the demo or the tests install there stays."
+else ifneq ($(KUBECONFIG),)
+	@echo 'Cluster: $(CLUSTER). KUBECONFIG is ignored; to use its cluster, run: make $(MAKECMDGOALS) CLUSTER=kubeconfig'
 endif
 
 venv:
 	@$(PYTHON) tools/bootstrap.py --venv-only
 
-demo: ## Promote a release to production on a local cluster, step by step (KEEP=1 keeps it running, TOUR=1 is the long tour)
-	@$(PYTHON) tools/bootstrap.py --demo $(PROGRAMS)
+demo: name-cluster ## Promote a release to production on a local cluster, step by step (KEEP=1 keeps it running, TOUR=1 is the long tour)
+	@$(PYTHON) tools/bootstrap.py --demo --substitutes $(PROGRAMS)
 	@$(RUN) lockflight.cli.main demo $(if $(KEEP),--keep) $(if $(TOUR),--tour)
 
 test: setup ## Test every gate, every policy, and the main job on a real API server

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from lockflight.devcluster.access import DEMO_PEOPLE
+from lockflight.devcluster.access import CLUSTER_VARIABLES, DEMO_PEOPLE
 from lockflight.devcluster.external import ClusterLike, open_cluster
 from tests import exploring
 from tests.selection import is_selected
@@ -43,6 +43,10 @@ for _name in ("GITHUB_ACTIONS", "GITLAB_CI", "TF_BUILD", "JENKINS_URL", "LOCKFLI
 if os.environ.get("LOCKFLIGHT_CLUSTER", "embedded") == "embedded":
     # No test talks to a public server, and loading the machine's certificate authorities is slow for each client.
     os.environ["SSL_CERT_FILE"] = os.devnull
+    # A command that a test starts without a cluster must not find the developer's, not even in ~/.kube/config.
+    for _name in [name for name in os.environ if name.startswith(CLUSTER_VARIABLES)]:
+        del os.environ[_name]
+    os.environ["KUBECONFIG"] = "/nonexistent/kubeconfig"
 
 exploring.by_default()
 

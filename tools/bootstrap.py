@@ -49,8 +49,10 @@ def main() -> int:
             wait_for_others(lock.fileno())
             if arguments.kubernetes:
                 did = prepare_kubernetes(work.resolve(), arguments.kubernetes)
+            elif arguments.cache:
+                did = prepare_cache(work.resolve(), names, substitutes=arguments.substitutes)
             else:
-                did = prepare_cache(work.resolve(), names) if arguments.cache else prepare_checkout(arguments, names)
+                did = prepare_checkout(arguments, names)
     except ProvisionError as error:
         print(f"\n{error}", file=sys.stderr)
         return 1
@@ -70,7 +72,7 @@ def prepare_checkout(arguments: argparse.Namespace, names: list[str]) -> bool:
     environment = Environment(ROOT)
     build = GoBuild(ROOT / "tools", WORK, environment)
     folder, pins = arguments.into.resolve(), ROOT / "tools" / "prebuilt.toml"
-    programs = Programs(folder, build, pins)
+    programs = Programs(folder, build, pins, substitutes=arguments.substitutes)
     verifier, cosign = (own_module(packages, folder, WORK, environment) for packages in (VERIFIER, COSIGN))
     prebuilt = os.environ.get("LOCKFLIGHT_PREBUILT", "")
     did = programs.download(names, prebuilt) | cosign.download(names, prebuilt)
@@ -85,10 +87,10 @@ def prepare_checkout(arguments: argparse.Namespace, names: list[str]) -> bool:
     return did
 
 
-def prepare_cache(cache: Path, names: list[str]) -> bool:
+def prepare_cache(cache: Path, names: list[str], *, substitutes: bool = False) -> bool:
     """Prepare only programs, without a virtual environment. Returns whether there was anything to do."""
     tools, folder, environment = ROOT / "tools", cache / "bin", Environment(ROOT, python=Path(sys.executable))
-    groups = [Programs(folder, GoBuild(tools, cache, environment), tools / "prebuilt.toml")]
+    groups = [Programs(folder, GoBuild(tools, cache, environment), tools / "prebuilt.toml", substitutes=substitutes)]
     # Only if asked for: the release workflow needs cosign, whose module the wheel does not have.
     groups += [own_module(each, folder, cache, environment) for each in (VERIFIER, COSIGN) if each.keys() & names]
     if not any(programs.missing_packages(names) for programs in groups):
@@ -118,6 +120,9 @@ def read_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
         "--demo", action="store_true", help="only what `make demo` needs: nothing for tests and linting"
+    )
+    parser.add_argument(
+        "--substitutes", action="store_true", help="download older versions from conda-forge instead of compiling"
     )
     parser.add_argument("--venv-only", action="store_true", help="no programs at all")
     parser.add_argument("--only", type=program_list, help=f"these programs, separated by commas: {','.join(NAMES)}")

@@ -16,7 +16,7 @@ from pathlib import Path
 from build_image import write_operator_image
 from provision.environment import Environment
 from provision.files import digest, write_text
-from provision.golang import GoBuild, program_name, required_modules, version_flags
+from provision.golang import COMPILER_FLAGS, GoBuild, program_name, required_modules, version_flags
 from provision.images import Image
 from provision.steps import ProvisionError, Step
 
@@ -39,7 +39,6 @@ PACKAGES = (
 RUNC = "github.com/opencontainers/runc"
 """Built separately, because it contains C code."""
 
-FLAGS = ("-trimpath", "-gcflags=all=-dwarf=false")
 SECCOMP = (
     "runc is linked with libseccomp, which filters the system calls of containers. "
     "Run `apt-get install gcc libc6-dev libseccomp-dev`, or `dnf install gcc glibc-static libseccomp-static`."
@@ -76,14 +75,14 @@ def build_programs(golang: GoBuild) -> None:
     into.mkdir(parents=True, exist_ok=True)
     step = Step("runc from source")
     static = ["-tags", "seccomp netgo osusergo", "-ldflags", "-s -w -extldflags -static"]
-    command: list[str | Path] = [go, "build", *FLAGS, *static, "-o", into / "runc", RUNC]
+    command: list[str | Path] = [go, "build", *COMPILER_FLAGS, *static, "-o", into / "runc", RUNC]
     step.run_downloading(command, env={**env, "CGO_ENABLED": "1"}, cwd=MODULES)
     step.done()
     versions = " ".join(["-s -w", *version_flags(required_modules(MODULES / "go.mod"))])
     for package in PACKAGES:
         name = program_name(package)
         step = Step(f"{name} from source")
-        command = [go, "build", *FLAGS, "-ldflags", versions, "-o", into / name, package]
+        command = [go, "build", *COMPILER_FLAGS, "-ldflags", versions, "-o", into / name, package]
         step.run_downloading(command, env=env, cwd=MODULES)
         step.done()
     write_text(stamp, want)
@@ -92,7 +91,7 @@ def build_programs(golang: GoBuild) -> None:
 def recipe() -> str:
     """Return a digest of everything that the programs are built from."""
     files = sorted(file for file in MODULES.rglob("*") if file.suffix in {".go", ".mod", ".sum"})
-    return hashlib.sha256(f"{FLAGS} {PACKAGES} {digest(*files)}".encode()).hexdigest()
+    return hashlib.sha256(f"{COMPILER_FLAGS} {PACKAGES} {digest(*files)}".encode()).hexdigest()
 
 
 def check_libseccomp() -> None:

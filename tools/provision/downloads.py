@@ -50,6 +50,10 @@ class Archive:
     programs: tuple[str, ...]
     algorithm: str
     checksum: str
+    kubernetes: str = ""
+    """The minor version, if this is the control plane of an older Kubernetes."""
+    substitute: str = ""
+    """What it contains, such as `Helm 4.2.0`, if the demo may use that in place of the version of go.mod."""
 
     @property
     def name(self) -> str:
@@ -70,13 +74,28 @@ def this_platform() -> str:
 
 def pinned_archives(pins: Path, on: str, kubernetes: str = "") -> list[Archive]:
     """What `prebuilt.toml` has a checksum of for a platform: the usual programs, or those of an older `kubernetes`."""
+    archives = [archive for archive in _archives(pins, on) if archive.kubernetes == kubernetes]
+    return archives if kubernetes else [archive for archive in archives if not archive.substitute]
+
+
+def pinned_substitutes(pins: Path, on: str) -> list[Archive]:
+    """The older versions that the demo may use. conda-forge links them with glibc, which Alpine does not have."""
+    lacks_glibc = sys.platform == "linux" and platform.libc_ver()[0] != "glibc"
+    return [] if lacks_glibc else [archive for archive in _archives(pins, on) if archive.substitute]
+
+
+def _archives(pins: Path, on: str) -> list[Archive]:
     system, _, machine = on.partition("-")
     return [
         Archive(
-            entry["url"].format(platform=on, os=system, arch=machine), tuple(entry["programs"]), algorithm, checksum
+            entry["url"].format(platform=on, os=system, arch=machine),
+            tuple(entry["programs"]),
+            algorithm,
+            checksum,
+            entry.get("kubernetes", ""),
+            entry.get("substitute", ""),
         )
         for entry in tomllib.loads(pins.read_text()).values()
-        if entry.get("kubernetes", "") == kubernetes
         for algorithm in ("sha256", "sha512")
         if (checksum := entry.get(algorithm, {}).get(on))
     ]

@@ -35,6 +35,16 @@ WITHOUT_INLINING = (
 )
 """These packages take most of the build time. Running programs spend their time in others, such as JSON and CEL."""
 
+# Debug information is left out of the programs (-s -w): the compiler need not make it either. It uses one thread
+# (-c=1), because go runs a compiler on every core.
+_COMPILER = "-dwarf=false -c=1"
+COMPILER_FLAGS = (
+    "-trimpath",
+    f"-gcflags=all={_COMPILER}",
+    *(f"-gcflags={pattern}={_COMPILER} -l" for pattern in WITHOUT_INLINING),
+)
+"""Builds share compiled packages only if they have the same flags."""
+
 
 class GoBuild:
     """Builds programs. What was compiled before an interruption is in Go's cache and not compiled again."""
@@ -49,12 +59,7 @@ class GoBuild:
         self._work = work
         self._environment = environment
         self._required = required_modules(modules / "go.mod")
-        # Debug information is left out of the programs (-s -w): the compiler need not make it either. It uses one
-        # thread (-c=1), because go runs a compiler on every core.
-        compiler = "-dwarf=false -c=1"
-        without_inlining = [f"-gcflags={pattern}={compiler} -l" for pattern in WITHOUT_INLINING]
-        flags = ["-trimpath", f"-gcflags=all={compiler}", *without_inlining, "-ldflags"]
-        self._flags = [*flags, " ".join(["-s -w", *version_flags(self._required)])]
+        self._flags = [*COMPILER_FLAGS, "-ldflags", " ".join(["-s -w", *version_flags(self._required)])]
 
     def recipe(self, package: str) -> str:
         """Changes with everything that the program of a package is built from."""

@@ -6,7 +6,7 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from provision.downloads import Archive, download, pinned_archives, this_platform
+from provision.downloads import Archive, download, pinned_archives, pinned_substitutes, this_platform
 from provision.files import write_text
 from provision.golang import GoBuild
 from provision.steps import ProvisionError
@@ -40,13 +40,25 @@ NOT_FOR_DEMO = ("celcheck", "helm-engine", "sigstore-verifier", "cosign")
 class Programs:
     """A folder of programs, and a note of what each was made from: when that changes, the program is made again."""
 
-    def __init__(self, folder: Path, build: GoBuild, pins: Path, packages: Mapping[str, str] = PACKAGES) -> None:
-        """`pins` is `prebuilt.toml`; `packages` are the programs that `build` can build. Other names are ignored."""
+    def __init__(
+        self,
+        folder: Path,
+        build: GoBuild,
+        pins: Path,
+        packages: Mapping[str, str] = PACKAGES,
+        *,
+        substitutes: bool = False,
+    ) -> None:
+        """`pins` is `prebuilt.toml`; `packages` are the programs that `build` can build. Other names are ignored.
+
+        With `substitutes`, an older version that can be downloaded is better than compiling the right one.
+        """
         self._folder = folder
         self._build = build
         self._packages = packages
         archives = pinned_archives(pins, this_platform())
         self._archives = {name: [archive for archive in archives if name in archive.programs] for name in packages}
+        self._substitutes = pinned_substitutes(pins, this_platform()) if substitutes else []
 
     def download(self, names: Sequence[str], prebuilt: str) -> bool:
         """Download what is missing or out of date, where that is possible. Returns whether anything was missing.
@@ -58,7 +70,27 @@ class Programs:
         while prebuilt != "off" and (wanted := self._next_sources(names, tried)):
             download(sorted(wanted, key=lambda a: a.url), self._folder / ".downloads", prebuilt, self._take_download)
             tried |= wanted
+        if prebuilt != "off":
+            self._download_substitutes(names, prebuilt)
         return bool(missing)
+
+    def _download_substitutes(self, names: Sequence[str], prebuilt: str) -> None:
+        # A substitute replaces nothing: a cluster cannot be downgraded, and its programs have to be of one version.
+        missing = set(self._missing(names))
+        wanted = [
+            archive
+            for archive in self._substitutes
+            if missing.intersection(archive.programs)
+            and all(_made_from(self._folder, name) in {None, archive.checksum} for name in archive.programs)
+        ]
+        if not wanted:
+            return
+        if not all(archive.usable for archive in wanted):
+            print("Without zstd, conda-forge's builds cannot be unpacked. To compile less, install it and start again.")
+            return
+        download(wanted, self._folder / ".downloads", prebuilt, self._take_download)
+        if taken := [archive.substitute for archive in wanted if not self._missing(archive.programs)]:
+            print(f"Using conda-forge's {', '.join(taken)} instead of compiling the latest versions.", flush=True)
 
     def _next_sources(self, names: Sequence[str], tried: set[Archive]) -> set[Archive]:
         """For each program that is still missing, the first of its archives that was not tried."""
@@ -94,7 +126,7 @@ class Programs:
         made_from = _made_from(self._folder, name)
         if made_from is None:
             return False
-        checksums = (archive.checksum for archive in self._archives[name])
+        checksums = (archive.checksum for archive in (*self._archives[name], *self._substitutes))
         return made_from in {self._build.recipe(self._packages[name]), *checksums}
 
     def _take_download(self, archive: Archive, name: str, program: Path) -> None:

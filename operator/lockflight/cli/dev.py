@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -335,7 +337,7 @@ def _how_to_use(path: str, kubeconfig: Path, names: Sequence[str]) -> str:
     programs = f"{Path(sys.executable).parent}{os.pathsep}{path.split(os.pathsep)[0]}"
     return (
         f"The cluster and the operator are up. Use them as jo, alice, bob, dora, quinn, carol or petra:\n"
-        f"  export PATH={programs}:$PATH KUBECONFIG={kubeconfig}\n"
+        f'  export PATH={shlex.quote(programs)}:"$PATH" KUBECONFIG={shlex.quote(str(kubeconfig))}\n'
         f"  lockflight -n payments board\n"
         f"Or open the web pages, for example as alice, who approves changes:\n"
         f"  lockflight dev as --name {names[0]} alice lockflight -n payments ui\n"
@@ -369,7 +371,7 @@ def demo(*, keep: bool, name: str, tour: bool = False) -> None:
     from lockflight.demo.acts import Act, play
     from lockflight.demo.narrator import DemoError, Narrator
     from lockflight.devcluster import DEMO_PEOPLE, Cluster, DevClusterError, NotUpError
-    from lockflight.devcluster.external import open_cluster
+    from lockflight.devcluster.external import describe_choice, discard_state, open_cluster
     from lockflight.devcluster.install import install_programs
     from lockflight.devcluster.operator import OperatorError, install, start
     from lockflight.devcluster.programs import OPERATOR
@@ -379,20 +381,18 @@ def demo(*, keep: bool, name: str, tour: bool = False) -> None:
     console, started_at, state = Console(file=sys.stdout, width=120, soft_wrap=True), monotonic(), default_state(name)
     plot = "one release reaches production, and others are stopped" if tour else "one release reaches production"
     console.print(f"[bold]Lockflight demo[/]: {plot}.")
-    console.print(
-        "Starting a real API server and the operator. Every command below runs as the person named.", style="dim"
-    )
+    console.print(f"{describe_choice()} Every command below runs as the person named.", style="dim", markup=False)
     other_name = f"{name}-{clusters.CLUSTER}"
     for each in (name, other_name):
-        with suppress(NotUpError):
-            # Always start with an empty cluster.
-            Cluster.attach(default_state(each)).down(purge=True)
+        # Always start with an empty cluster.
+        discard_state(default_state(each))
 
     def show_progress(line: str) -> None:
         if tour:
             console.print(f"  {line}", style="dim", highlight=False, markup=False)
 
     operator = cluster = None
+    finished = False
     try:
         cluster = open_cluster(
             state,
@@ -400,6 +400,8 @@ def demo(*, keep: bool, name: str, tour: bool = False) -> None:
             detached=keep,
             progress=show_progress,
         )
+        version = json.loads(cluster.kubectl("get", "--raw", "/version"))["gitVersion"]
+        console.print(f"Kubernetes {version} answers at {cluster.server}.", style="dim", markup=False)
         # For the lockflight commands of the demo, which run in this process.
         os.environ |= {**cluster.env, "COLUMNS": "110"}
         with TemporaryDirectory(prefix="lockflight-demo-") as folder, ThreadPoolExecutor(1) as background:
@@ -418,12 +420,12 @@ def demo(*, keep: bool, name: str, tour: bool = False) -> None:
             operator = start(cluster, state / "operator", log=Layout(state).log(OPERATOR))
             operator.wait_ready()
             play(acts, console)
-    except (DemoError, OperatorError, DevClusterError) as problem:
-        console.print(f"The demo stopped: {problem}", style="bold red", markup=False)
-        if operator is not None:
-            console.print(operator.tail(30), markup=False)
+    except (DemoError, OperatorError, DevClusterError) as error:
+        console.print(f"The demo stopped: {error}", style="bold red", markup=False)
+        console.print(f"The logs stay in {Layout(state).logs} until the next demo.", markup=False)
         sys.exit(1)
     else:
+        finished = True
         console.print(f"\n[bold]Done[/] in {monotonic() - started_at:.0f} s.")
         if keep:
             names = (name, other_name) if tour and isinstance(cluster, Cluster) else (name,)
@@ -433,6 +435,6 @@ def demo(*, keep: bool, name: str, tour: bool = False) -> None:
         if not keep and operator is not None:
             operator.stop()
         if not keep and cluster is not None:
-            cluster.down(purge=True)
+            cluster.down(purge=finished)
             with suppress(NotUpError):
-                Cluster.attach(default_state(other_name)).down(purge=True)
+                Cluster.attach(default_state(other_name)).down(purge=finished)

@@ -5,6 +5,7 @@ import shlex
 import shutil
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from threading import Lock
@@ -96,41 +97,56 @@ class Narrator:
         self.transcript.add(Text(f"→ {text}", "dim"))
 
     def get(self, kind: str, namespace: str, name: str) -> dict[str, Any]:
-        """A Lockflight object by the short name of its kind; empty if it does not exist. Prints nothing.
-
-        All reads use one connection, because starting kubectl each time would slow down the operator.
-        """
-        if self._server is None:
-            self._server = Server(str(self.cluster.kubeconfig("admin")), None, None)
+        """A Lockflight object by the short name of its kind; empty if it does not exist. Prints nothing."""
         try:
-            return self._server.get(_KINDS[kind], namespace, name)
+            return self._admin().get(_KINDS[kind], namespace, name)
         except CliError:
             return {}
 
     def until(self, what: str, holds: Callable[[], bool], seconds: float = 60) -> None:
-        """Wait for the operator. Raises DemoError with ``what`` after the timeout."""
+        """Wait for the operator. After the timeout, shows why promotions wait, and raises DemoError with ``what``."""
         deadline = monotonic() + seconds
         while not holds():
             self.transcript.raise_if_cancelled()
             if monotonic() > deadline:
+                self._explain_promotions()
                 msg = f"timeout after {seconds:.0f} s while waiting for {what}"
                 raise DemoError(msg)
             sleep(0.1)
+
+    def _explain_promotions(self) -> None:
+        """Run ``why`` for each promotion that has not succeeded. If that fails, too, the timeout is what counts."""
+        with suppress(CliError):
+            for promotion in self._admin().list(_KINDS["lfpromo"], None):
+                if promotion.get("status", {}).get("phase") != "Succeeded":
+                    metadata = promotion["metadata"]
+                    with suppress(DemoError):
+                        self.run("admin", ["lockflight", "-n", metadata["namespace"], "why", metadata["name"]])
+
+    def _admin(self) -> Server:
+        """All reads use one connection, because starting kubectl each time would slow down the operator."""
+        if self._server is None:
+            self._server = Server(str(self.cluster.kubeconfig("admin")), None, None)
+        return self._server
 
     def _call(self, who: str, command: Sequence[str], stdin: str | None) -> subprocess.CompletedProcess[str]:
         if command[0] == "lockflight":
             return _lockflight(command, self.cluster.kubeconfig(who), stdin)
         environment = self.cluster.env_for(who)
         program = shutil.which(command[0], path=environment["PATH"]) or command[0]
-        return subprocess.run(
-            [program, *command[1:]],
-            env=environment,
-            input=stdin,
-            capture_output=True,
-            text=True,
-            check=False,
-            timeout=180,
-        )
+        try:
+            return subprocess.run(
+                [program, *command[1:]],
+                env=environment,
+                input=stdin,
+                capture_output=True,
+                text=True,
+                check=False,
+                timeout=180,
+            )
+        except subprocess.TimeoutExpired as error:
+            msg = f"timeout after {error.timeout:.0f} s while running {_shown(command)}"
+            raise DemoError(msg) from error
 
 
 def _lockflight(command: Sequence[str], kubeconfig: Path, stdin: str | None) -> subprocess.CompletedProcess[str]:

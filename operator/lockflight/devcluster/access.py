@@ -180,6 +180,10 @@ DEMO_PEOPLE = (
 # kubectl and tokens
 
 
+CLUSTER_VARIABLES = ("KUBECONFIG", "KUBERNETES_MASTER", "KUBERNETES_SERVICE_", "HELM_KUBE", "HELM_NAMESPACE")
+"""Prefixes of the environment variables that lead kubectl or Helm to a cluster. Helm's override any kubeconfig."""
+
+
 class Access:
     """Kubeconfigs and commands for a cluster whose state is in one folder."""
 
@@ -194,9 +198,9 @@ class Access:
     def env(self) -> dict[str, str]:
         """Environment variables for commands: the built programs on PATH, and separate caches for Helm and kubectl.
 
-        Does not contain KUBECONFIG, so that nothing runs as admin by accident.
+        Does not contain KUBECONFIG and the like, so that nothing runs as admin, or in another cluster, by accident.
         """
-        inherited = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith(CLUSTER_VARIABLES)}
         helm = {
             f"HELM_{kind}_HOME": str(self._layout.data("helm") / kind.lower()) for kind in ("CACHE", "CONFIG", "DATA")
         }

@@ -126,6 +126,10 @@ class ExternalCluster(Access):
             _run(["kind", "delete", "cluster", "--name", self._kind_name])
         if purge:
             shutil.rmtree(self._layout.root)
+            return
+        # Only the logs are worth keeping. These folders hold credentials of a cluster that may still exist.
+        for folder in (self._layout.pki, self._layout.kubeconfig(ADMIN).parent):
+            shutil.rmtree(folder, ignore_errors=True)
 
     def _start(self, people: Sequence[Person], *, detached: bool, progress: Callable[[str], None]) -> None:
         try:
@@ -137,11 +141,23 @@ class ExternalCluster(Access):
             progress(f"registry ready  http://{self.registry}")
             self.kubectl("version")
             progress(f"API server answers  {self.server}")
+            if people:
+                self._refuse_installation()
             for person in people:
                 self.add_person(person)
         except BaseException:
             self.down()
             raise
+
+    def _refuse_installation(self) -> None:
+        """Sample people must not get into a cluster that Lockflight protects, and its settings must not be replaced."""
+        operators = ("get", "deployments", "--all-namespaces", "--selector=app.kubernetes.io/name=lockflight")
+        if namespaces := self.kubectl(*operators, "-o", "jsonpath={.items[*].metadata.namespace}").split():
+            msg = (
+                f"Lockflight is already installed in namespace {namespaces[0]} of {self.server}, so nothing was "
+                "changed. Choose another cluster, or uninstall it first (docs/install.md#uninstall)"
+            )
+            raise DevClusterError(msg)
 
     def _signed(self, name: str) -> str:
         deadline = time.monotonic() + _SIGNING_PATIENCE
@@ -212,6 +228,23 @@ class ClusterLike(Protocol):
 
     def down(self, *, purge: bool = False) -> None:
         """Stop everything that was started for the cluster."""
+
+
+def describe_choice() -> str:
+    """A sentence that says which cluster `open_cluster` is going to use. Raises `CommandFailedError`."""
+    if os.environ.get("LOCKFLIGHT_CLUSTER") != "kubeconfig":
+        return "Starting a real API server on this machine."
+    context = _run([str(default_tools() / "kubectl"), "config", "current-context"]).strip()
+    return f"Installing Lockflight into context {context}."
+
+
+def discard_state(state: Path) -> None:
+    """Stop what runs on this machine for a state folder of any kind of cluster, and delete the folder."""
+    layout = Layout(state.resolve())
+    if layout.record.is_file():
+        with exclusive(layout.lock):
+            Supervisor.attach(layout).stop()
+            shutil.rmtree(layout.root)
 
 
 def open_cluster(

@@ -33,7 +33,7 @@ def install_programs(names: Sequence[str] = (*CONTROL_PLANE, "sigstore-verifier"
     if is_checkout() or os.environ.get("LOCKFLIGHT_TOOLS"):
         return
     cache = user_cache()
-    if not _bootstrap("--cache", str(cache), "--only", ",".join(names)):
+    if not _bootstrap("--cache", str(cache), "--substitutes", "--only", ",".join(names)):
         msg = (
             f"the programs could not be set up in {cache}: see above. To use another folder, set XDG_CACHE_HOME; "
             "to use programs that you already have, set LOCKFLIGHT_TOOLS"
@@ -55,6 +55,11 @@ def install_kubernetes(version: str) -> Path:
         msg = f"Kubernetes {version} has no pinned download: choose one of {', '.join(versions)}"
         raise DevClusterError(msg)
     if version == versions[-1]:
+        # The folder may have the demo's substitutes, which are older.
+        users_own = os.environ.get("LOCKFLIGHT_TOOLS")
+        if not (users_own or _bootstrap("--cache", str(usual.parent), "--only", ",".join(_VERSIONED))):
+            msg = f"Kubernetes {version} could not be set up in {usual}: see above"
+            raise DevClusterError(msg)
         return usual
     folder = kubernetes_tools(version)
     if folder == usual:
@@ -80,7 +85,7 @@ def tools_for(state: Path, version: str | None) -> Path:
     try:
         record = supervisor.load(Layout(state))
     except NotUpError:
-        return install_kubernetes(version or versions[-1])
+        return install_kubernetes(version) if version else default_tools()
     current = next((older for older in versions if record.tools == kubernetes_tools(older)), versions[-1])
     if version in versions and version != current:
         has, down = f"cluster {state.name} has Kubernetes {current}", f"lockflight dev down --name {state.name}"
@@ -90,7 +95,8 @@ def tools_for(state: Path, version: str | None) -> Path:
         if any(process.alive for process in record.processes.values()):
             msg = f"{has} and is running. To upgrade it, stop it first: {down}"
             raise DevClusterError(msg)
-    return install_kubernetes(version or current)
+    keeps_default = version is None and current == versions[-1]
+    return default_tools() if keeps_default else install_kubernetes(version or current)
 
 
 def _bootstrap(*arguments: str) -> bool:

@@ -132,6 +132,9 @@ def install(
     ]
     if isinstance(cluster, Cluster) and not cluster.real_node:
         command += ["--set", "guard.platforms={KWOK}"]
+    if not isinstance(cluster, Cluster):
+        # The operator runs as a process. On real nodes, a pod would be a second one.
+        command += ["--set", "replicas=0"]
     command += webhook_options(cluster)
     if keep_values:
         command.append("--reset-then-reuse-values")
@@ -247,10 +250,10 @@ def _wait_served(cluster: ClusterLike, seconds: float = 60) -> None:
             cluster.kubectl(
                 "create", "-n", NAMESPACE, "--dry-run=server", "--validate=false", "-f", "-", stdin=json.dumps(probe)
             )
-        except DevClusterError as problem:
+        except DevClusterError as error:
             if monotonic() > deadline:
-                msg = f"the API server does not take our objects: {problem}"
-                raise OperatorError(msg) from problem
+                msg = f"the API server does not take our objects: {error}"
+                raise OperatorError(msg) from error
             sleep(0.2)
         else:
             return
@@ -436,9 +439,9 @@ def ensure_pod(cluster: Cluster) -> None:
         cluster.kubectl("scale", _DEPLOYMENT, "--replicas=1", "-n", NAMESPACE)
         try:
             cluster.kubectl("rollout", "status", _DEPLOYMENT, "-n", NAMESPACE, f"--timeout={_POD_READY_SECONDS}s")
-        except CommandFailedError as problem:
-            msg = f"the operator's pod did not become ready: {problem.stderr.strip()}\n{_why(cluster)}"
-            raise OperatorError(msg) from problem
+        except CommandFailedError as error:
+            msg = f"the operator's pod did not become ready: {error.stderr.strip()}\n{_why(cluster)}"
+            raise OperatorError(msg) from error
         _wait_leading(cluster)
 
 
@@ -476,6 +479,6 @@ def _why(cluster: Cluster) -> str:
     ):
         try:
             parts.append(cluster.kubectl(*command))
-        except CommandFailedError as problem:
-            parts.append(problem.stderr)
+        except CommandFailedError as error:
+            parts.append(error.stderr)
     return "\n".join(parts)

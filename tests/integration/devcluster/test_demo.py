@@ -6,6 +6,10 @@ import sys
 
 import pytest
 
+from lockflight.devcluster import Cluster
+from lockflight.devcluster.external import discard_state
+from lockflight.devcluster.state import default_state
+
 pytestmark = pytest.mark.cluster(own=True)
 
 MAX_LINES = 150
@@ -41,3 +45,33 @@ def test_the_demo_tells_the_main_story_in_150_lines() -> None:
     for words in STORY:
         assert words in rest
         rest = rest.partition(words)[2]
+
+
+WAITS_IN_VAIN = """
+from lockflight.cli.main import main
+from lockflight.demo import main_story
+
+main_story._sign_offs = lambda steps: steps.n.until("a sign-off that nobody gives", lambda: False, 0)
+main()
+"""
+
+
+def test_a_demo_that_times_out_in_a_chosen_cluster_says_why_and_is_not_installed_twice(tmp_path) -> None:
+    cluster, state = Cluster.up(tmp_path / "chosen"), default_state(f"chosen-{os.getpid()}")
+    command = [sys.executable, "-c", WAITS_IN_VAIN, "demo", "--name", state.name]
+    environment = cluster.env_for("admin") | {"LOCKFLIGHT_CLUSTER": "kubeconfig"}
+    try:
+        first = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=900)
+        assert first.returncode == 1
+        assert f"into context {cluster.kubectl('config', 'current-context').strip()}" in first.stdout
+        assert "lockflight -n payments why payments-1.0.0-system-test" in first.stdout
+        assert str(state / "logs") in first.stdout
+        assert (state / "logs/operator.log").read_text()
+        assert not (state / "kubeconfigs").exists()
+        assert cluster.kubectl("get", "pods", "-n", "lockflight-system", "-o", "name") == ""
+
+        second = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=900)
+        assert "Lockflight is already installed in namespace lockflight-system" in second.stdout
+    finally:
+        cluster.down()
+        discard_state(state)

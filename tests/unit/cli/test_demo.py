@@ -7,6 +7,7 @@ from lockflight.cli.dev import _how_to_use
 
 
 def test_the_printed_commands_find_lockflight_without_the_virtual_environment(tmp_path: Path) -> None:
+    tmp_path /= "My Projects"
     text = _how_to_use(f"{tmp_path}:/usr/bin", tmp_path / "jo.kubeconfig", ("demo", "demo-prod"))
     export = next(line for line in text.splitlines() if "export PATH=" in line)
     script = f'{export}; command -v lockflight; echo "$PATH $KUBECONFIG"'

@@ -179,6 +179,42 @@ def test_an_older_kubernetes_is_downloaded_beside_the_usual_programs(pinned: Che
     assert (pinned.bin / "kube-scheduler").read_text() != "an old scheduler"
 
 
+@pytest.fixture
+def with_substitute(pinned: Checkout, mirror: Mirror) -> Checkout:
+    mirror.files["/old/kube-scheduler"] = b"an old scheduler"
+    with (pinned.root / "tools/prebuilt.toml").open("a") as pins:
+        pins.write('[older]\nsubstitute = "Kubernetes 1.34.3"\nurl = "https://example.org/old/kube-scheduler"\n')
+        checksum = hashlib.sha256(b"an old scheduler").hexdigest()
+        pins.write(f'programs = ["kube-scheduler"]\nsha256.{this_platform()} = "{checksum}"\n')
+    return pinned
+
+
+FOR_DEMO = ("--substitutes", "--only", "kube-scheduler")
+
+
+def test_the_demo_uses_a_substitute_and_the_tests_replace_it(with_substitute: Checkout, mirror: Mirror) -> None:
+    checkout, mirror.mishaps = with_substitute, [403]
+    assert "Kubernetes 1.34.3" in checkout.prepare(*FOR_DEMO).stdout
+    assert ((checkout.bin / "kube-scheduler").read_text(), built(checkout)) == ("an old scheduler", [])
+    assert checkout.prepare(*FOR_DEMO).stdout == ""
+
+    mirror.mishaps = [403]
+    checkout.prepare("--only", "kube-scheduler")
+    assert (checkout.bin / "kube-scheduler").read_text() == "built from source"
+    assert checkout.prepare(*FOR_DEMO).stdout == ""
+
+
+def test_a_substitute_neither_precedes_nor_replaces_a_newer_version(with_substitute: Checkout, mirror: Mirror) -> None:
+    checkout = with_substitute
+    checkout.prepare(*FOR_DEMO)
+    assert (checkout.bin / "kube-scheduler").read_bytes() == SCHEDULER
+
+    (checkout.bin / ".stamps/kube-scheduler").write_text("outdated")
+    mirror.mishaps = [403]
+    checkout.prepare(*FOR_DEMO)
+    assert (checkout.bin / "kube-scheduler").read_text() == "built from source"
+
+
 def test_downloads_can_be_turned_off(pinned: Checkout) -> None:
     assert pinned.prepare("--only", "helm", LOCKFLIGHT_PREBUILT="off").returncode == 0
     assert (pinned.bin / "helm").read_text() == "built from source"
