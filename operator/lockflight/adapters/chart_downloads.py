@@ -146,7 +146,7 @@ class ChartDownloads:
             result = await self._helm_pull(chart, reference or _reference(chart, digest), login, Path(folder))
             if result.code == 0:
                 data = await asyncio.to_thread(_archive, Path(folder), chart, self._max_bytes)
-                return data, result.out.decode(errors="replace")
+                return data, _printed(result)
         raise await self._failure(chart, digest, login, result)
 
     async def _helm_pull(self, chart: Chart, reference: Sequence[str], login: Login, folder: Path) -> Finished:
@@ -220,7 +220,7 @@ class ChartDownloads:
         """The current digest of the version's tag, for the error message about a missing digest."""
         with _scratch(self._environment.scratch) as folder:
             result = await self._helm_pull(chart, _reference(chart, None), login, Path(folder))
-        match = _DIGEST.search(result.out.decode(errors="replace")) if result.code == 0 else None
+        match = _DIGEST.search(_printed(result)) if result.code == 0 else None
         return match.group(1) if match else None
 
     def _address(self, chart: Chart) -> str:
@@ -309,6 +309,11 @@ def _archive(folder: Path, chart: Chart, allowed: int) -> bytes:
     if size > max(allowed, _INSPECTED_UP_TO):
         raise too_large(size, allowed)
     return archives[0].read_bytes()
+
+
+def _printed(result: Finished) -> str:
+    """Both outputs of ``helm pull``: version 4.3 reports the digest on the first, and 4.2.0 on the second."""
+    return f"{result.out.decode(errors='replace')}\n{result.err}"
 
 
 def _reported_digest(chart: Chart, output: str) -> str:
