@@ -53,7 +53,7 @@ class Archive:
     kubernetes: str = ""
     """The minor version, if this is the control plane of an older Kubernetes."""
     substitute: str = ""
-    """What it contains, such as `Helm 4.2.0`, if the demo may use that in place of the version of go.mod."""
+    """What it contains, such as `Helm 4.1.3`, if the demo may use that in place of the version of go.mod."""
 
     @property
     def name(self) -> str:

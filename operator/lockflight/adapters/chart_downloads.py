@@ -312,7 +312,7 @@ def _archive(folder: Path, chart: Chart, allowed: int) -> bytes:
 
 
 def _printed(result: Finished) -> str:
-    """Both outputs of ``helm pull``: version 4.3 reports the digest on the first, and 4.2.0 on the second."""
+    """Both outputs of ``helm pull``: version 4.3 reports the digest on the first, and 4.1 on the second."""
     return f"{result.out.decode(errors='replace')}\n{result.err}"
 
 
