@@ -21,7 +21,7 @@ from pydantic_settings import BaseSettings, SettingsConfigDict
 from yarl import URL
 
 from lockflight.adapters import network
-from lockflight.adapters.api_client import KubeClient, api_client, read_configuration
+from lockflight.adapters.api_client import KubeClient, KubeconfigConfiguration, api_client, read_configuration
 from lockflight.adapters.cluster_tokens import read_stored
 from lockflight.adapters.tunnel import (
     ANSWER_HEADERS,
@@ -196,10 +196,9 @@ async def _run(settings: AgentSettings) -> None:
     context = network.new_tls_context(
         await asyncio.to_thread(Path(kube.ssl_ca_cert).read_bytes) if kube.ssl_ca_cert else b""
     )
-    if kube.cert_file:
-        context.load_cert_chain(kube.cert_file, kube.key_file)
+    middlewares = (kube.middleware,) if isinstance(kube, KubeconfigConfiguration) else ()
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=10, sock_read=_READ_TIMEOUT)
-    async with network.session(context=context, limit=0, timeout=timeout) as session:
+    async with network.session(context=context, limit=0, timeout=timeout, middlewares=middlewares) as session:
         client = KubeClient(api_client(kube))
         stored_token = partial(read_stored, client, settings.root_namespace, AGENT_KEY)
         work = asyncio.create_task(Agent(settings, kube, session, stored_token).connect_forever())

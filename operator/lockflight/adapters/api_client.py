@@ -1,6 +1,7 @@
 """JSON requests to a Kubernetes API server with credentials, timeouts, retries for reads, and errors of the ports."""
 
 import asyncio
+import itertools
 import os
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
@@ -16,8 +17,9 @@ from kubernetes.aio import config as kube_config
 from kubernetes.aio.client import ApiClient, Configuration
 
 from lockflight.adapters import network
-from lockflight.adapters.kubeconfig_files import load_kubeconfig
+from lockflight.adapters.kube_middleware import KubeMiddleware
 from lockflight.api.schema import read_json
+from lockflight.policy.access.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError, UnreachableError
 
@@ -33,9 +35,6 @@ LARGEST_OF_OTHERS: Final = 64 * 1_048_576
 _MOST_PARTS: Final = 2_000_000
 """Objects and lists in such an answer. In memory, empty ones are much larger than their text."""
 _CONNECTIONS = 100
-_READ_ATTEMPTS = 4
-_REFUSED = frozenset({400, 403, 405, 406, 413, 415, 422})
-_LONGEST_PAUSE = 5.0
 _CORRECT_CA: Final = (
     "correct certificate-authority-data in the kubeconfig; if a proxy inspects TLS, add the host to proxy.noProxy"
 )
@@ -66,12 +65,22 @@ class UnauthenticatedError(UnreachableError):
 
 
 class _BusyError(UnreachableError):
-    """The server did not accept the request, and may have said when to retry."""
+    """The server is busy or has failed, and may have said when to retry."""
 
-    def __init__(self, message: str, retry_after: float | None, *, accepted: bool) -> None:
+    def __init__(self, message: str, failure: Failure) -> None:
         super().__init__(message)
-        self.retry_after = retry_after
-        self.taken = accepted
+        self.failure = failure
+
+
+class KubeconfigConfiguration(Configuration):
+    """A configuration whose credentials come from a kubeconfig, and not from the Kubernetes library."""
+
+    def __init__(self, middleware: KubeMiddleware) -> None:
+        credentials = middleware.credentials
+        super().__init__(host=credentials.context.server, proxy=credentials.proxy, connection_pool_maxsize=_CONNECTIONS)
+        self.middleware = middleware
+        if credentials.authority.strip() and credentials.context.is_verified:
+            self.ca_cert_data = network.read_certificates(credentials.authority, "the CA")
 
 
 def path_of(*parts: str) -> str:
@@ -115,12 +124,17 @@ class KubeClient:
         self._token = token
         self._max_bytes = max_bytes
 
+    @property
+    def _middleware(self) -> KubeMiddleware | None:
+        configuration = self._api.configuration
+        return configuration.middleware if isinstance(configuration, KubeconfigConfiguration) else None
+
     def with_token(self, token: str) -> "KubeClient":
         """A client for the same server with the credentials of another user, sharing its connections.
 
         Raises ValueError if this client has a certificate, which the server would recognize instead of the token.
         """
-        if self._api.configuration.cert_file:
+        if self._api.configuration.cert_file or (self._middleware and self._middleware.credentials.proof().certificate):
             msg = "a client with a certificate cannot act with the token of another user"
             raise ValueError(msg)
         return KubeClient(self._api, timeout=self._timeout, server=self._server, token=token)
@@ -147,7 +161,10 @@ class KubeClient:
 
     def replace_token(self, token: str) -> None:
         """Use this token instead of the kubeconfig's from now on. Requests in progress continue."""
-        self._api.configuration.api_key["BearerToken"] = f"Bearer {token}"
+        if self._middleware is not None:
+            self._middleware.credentials.replace_token(token)
+        else:
+            self._api.configuration.api_key["BearerToken"] = f"Bearer {token}"
 
     async def close(self) -> None:
         """Close all connections."""
@@ -166,20 +183,22 @@ class KubeClient:
         async def read() -> dict[str, Any]:
             return parse_answer(await self._send("GET", path, query=query, accept=accept, impersonate=impersonate))
 
-        return await self._with_retries(read)
+        return await self._with_retries("GET", read)
 
     async def get_unparsed(self, path: str, *, accept: str = _JSON) -> bytes:
         """Like ``get``, but the text of the answer. Raises PortError."""
-        return await self._with_retries(partial(self._send, "GET", path, accept=accept))
+        return await self._with_retries("GET", partial(self._send, "GET", path, accept=accept))
 
-    async def _with_retries(self, read: Callable[[], Awaitable[T]]) -> T:
-        for attempt in range(1, _READ_ATTEMPTS + 1):
+    async def _with_retries(self, method: str, send: Callable[[], Awaitable[T]]) -> T:
+        for attempt in itertools.count(1):
             try:
-                return await read()
-            except UnreachableError as problem:
-                if attempt == _READ_ATTEMPTS or (self._token is not None and isinstance(problem, UnauthenticatedError)):
+                return await send()
+            except UnreachableError as error:
+                failure = error.failure if isinstance(error, _BusyError) else NO_ANSWER
+                pause = pause_before_retry(failure, method, attempt, is_patient=True)
+                if pause is None or (self._token is not None and isinstance(error, UnauthenticatedError)):
                     raise
-                await asyncio.sleep(_pause(problem, attempt))
+                await asyncio.sleep(pause * random.uniform(1.0, 1.5))  # noqa: S311
         raise AssertionError
 
     async def all_items(
@@ -207,24 +226,16 @@ class KubeClient:
         impersonate: str | None = None,
     ) -> dict[str, Any]:
         """Send a POST, PUT or PATCH once. Retries only if the server did not accept the request. Raises PortError."""
-        for attempt in range(1, _READ_ATTEMPTS + 1):
-            try:
-                text = await self._send(
-                    method, path, query=query, body=body, content_type=content_type, impersonate=impersonate
-                )
-                return parse_answer(text)
-            except _BusyError as problem:
-                if problem.taken or attempt == _READ_ATTEMPTS:
-                    raise
-                await asyncio.sleep(_pause(problem, attempt))
-        raise AssertionError
+        send = partial(
+            self._send, method, path, query=query, body=body, content_type=content_type, impersonate=impersonate
+        )
+        return parse_answer(await self._with_retries(method, send))
 
     async def version(self) -> tuple[str, datetime]:
         """Its version, and the time on its clock in whole seconds, without retries. Raises PortError."""
-        headers = {"Accept": _JSON, "Content-Type": _JSON}
+        headers = {**self._authorization(), "Accept": _JSON, "Content-Type": _JSON}
         async with self._answer("GET", "/version", headers, None) as (status, answered, text):
-            if status != 200:
-                raise _error(status, answered, text, "GET /version")
+            self._raise_if_failed(status, answered, text, "GET /version")
             try:
                 return str(parse_answer(text)["gitVersion"]), parsedate_to_datetime(answered["Date"])
             except (KeyError, ValueError) as problem:
@@ -245,7 +256,7 @@ class KubeClient:
         target, received = f"{path}?{urlencode(query)}", bytearray()
         try:
             verb, url, sent, payload, _ = await self._api.param_serialize(
-                "GET", target, header_params=headers, auth_settings=self._auth()
+                "GET", target, header_params=headers, auth_settings=await self._auth()
             )
             answer = await self._api.call_api(
                 verb, url, sent, payload, _request_timeout=aiohttp.ClientTimeout(total=seconds)
@@ -263,9 +274,8 @@ class KubeClient:
             raise UnreachableError(msg) from problem
         except (aiohttp.ClientError, OSError) as problem:
             raise self._cannot_connect(problem) from problem
-        if 200 <= answer.status < 300:
-            return bytes(received[:limit])
-        raise _error(answer.status, {}, bytes(received), f"GET {path}")
+        self._raise_if_failed(answer.status, answer.response.headers, bytes(received), f"GET {path}")
+        return bytes(received[:limit])
 
     async def events(self, path: str, query: Mapping[str, str], *, silence: float) -> AsyncIterator[Mapping[str, Any]]:
         """The events of a watch, until it ends or is silent for ``silence`` seconds. Raises PortError."""
@@ -273,13 +283,13 @@ class KubeClient:
         target, incomplete = f"{path}?{urlencode(query)}", list[bytes]()
         try:
             verb, url, sent, payload, _ = await self._api.param_serialize(
-                "GET", target, header_params=headers, auth_settings=self._auth()
+                "GET", target, header_params=headers, auth_settings=await self._auth()
             )
             timeout = aiohttp.ClientTimeout(total=None, sock_connect=self._timeout, sock_read=silence)
             answer = await self._api.call_api(verb, url, sent, payload, _request_timeout=timeout)
-            if not 200 <= answer.status < 300:
+            if read_failure(answer.status, answer.response.headers, b""):
                 text = await self._read(answer.response)
-                raise _error(answer.status, {}, text, f"GET {path}")
+                self._raise_if_failed(answer.status, answer.response.headers, text, f"GET {path}")
             try:
                 async for chunk in answer.response.content.iter_chunked(_CHUNK):
                     *lines, last_line = chunk.split(b"\n")
@@ -299,11 +309,14 @@ class KubeClient:
 
     def _cannot_connect(self, error: Exception) -> UnreachableError:
         configuration = self._api.configuration
-        add_ca = _CORRECT_CA if configuration.ssl_ca_cert else network.ADD_CA
+        add_ca = _CORRECT_CA if _has_ca(configuration) else network.ADD_CA
         cause = network.explain(error, configuration.host, add_ca=add_ca)
         return UnreachableError(f"cannot connect to {self._server}: {cause or error}")
 
-    def _auth(self) -> list[str]:
+    async def _auth(self) -> list[str]:
+        if self._token is None and self._middleware is not None:
+            # Before the time for the request begins, because a person may have to log in.
+            await self._middleware.proof()
         return ["BearerToken"] if self._token is None else []
 
     def _authorization(self) -> dict[str, str]:
@@ -325,9 +338,18 @@ class KubeClient:
             headers["Impersonate-User"] = impersonate
         target = f"{path}?{urlencode(query)}" if query else path
         async with self._answer(method, target, headers, body) as (status, answered, text):
-            if 200 <= status < 300:
-                return text
-            raise _error(status, answered, text, f"{method} {path}")
+            self._raise_if_failed(status, answered, text, f"{method} {path}")
+            return text
+
+    def _raise_if_failed(self, status: int, headers: Mapping[str, str], text: bytes, request: str) -> None:
+        if (failure := read_failure(status, headers, text)) is None:
+            return
+        if failure.meaning is Meaning.INTERCEPTED:
+            cause = network.explain_answer(self._api.configuration.host, status, "html" if failure.is_page else "")
+            raise UnreachableError(
+                cause or f"a proxy answered {request} with HTTP {status}: check its address and login"
+            )
+        raise _error(failure, status, request)
 
     @asynccontextmanager
     async def _answer(
@@ -337,7 +359,7 @@ class KubeClient:
         try:
             # The body is plain JSON already, so the library does not have to convert it.
             verb, url, sent, _, _ = await api.param_serialize(
-                method, target, header_params=dict(headers), auth_settings=self._auth()
+                method, target, header_params=dict(headers), auth_settings=await self._auth()
             )
             payload: Any = dict(body) if isinstance(body, Mapping) else body
             if sent.get("Content-Type") == _APPLY and isinstance(body, Mapping):
@@ -353,11 +375,6 @@ class KubeClient:
             raise UnreachableError(msg) from problem
         except (aiohttp.ClientError, OSError) as problem:
             raise self._cannot_connect(problem) from problem
-        # Not the API server's own answer, so it must not count as a refusal. Busy servers are retried anyway.
-        if response.status < 500 and response.status not in (401, 429):
-            content_type = response.headers.get("Content-Type", "")
-            if "html" in content_type and (page := network.explain_answer(url, response.status, content_type)):
-                raise UnreachableError(page)
         yield response.status, response.headers, text
 
     async def _read(self, response: aiohttp.ClientResponse) -> bytes:
@@ -389,14 +406,13 @@ class KubeClient:
 
 async def read_configuration(kubeconfig: str | None) -> Configuration:
     """Address and credentials from a kubeconfig, ``KUBECONFIG``, or the pod's service account. Raises PortError."""
-    configuration = Configuration(connection_pool_maxsize=_CONNECTIONS)
+    configuration: Configuration
     path = kubeconfig or os.environ.get("KUBECONFIG")
     try:
         if path:
-            await kube_config.load_kube_config_from_dict(  # type: ignore[no-untyped-call]
-                load_kubeconfig(path).document, client_configuration=configuration
-            )
+            configuration = KubeconfigConfiguration(await KubeMiddleware.log_in_service(path))
         else:
+            configuration = Configuration(connection_pool_maxsize=_CONNECTIONS)
             kube_config.load_incluster_config(configuration)  # type: ignore[no-untyped-call]
     except (kube_config.ConfigException, OSError, ValueError) as error:
         msg = f"no valid credentials for a cluster ({path or 'no KUBECONFIG, not in a pod'}): {error}"
@@ -410,7 +426,7 @@ def api_client(configuration: Configuration) -> ApiClient:
     _route(configuration)
     try:
         api = ApiClient(configuration)
-        network.for_api_server(api.rest_client.ssl_context, has_ca=bool(configuration.ssl_ca_cert))
+        network.for_api_server(api.rest_client.ssl_context, has_ca=_has_ca(configuration))
     except OSError as error:
         msg = f"cannot use the certificates for {configuration.host}: {error}"
         raise PortError(msg) from error
@@ -418,12 +434,17 @@ def api_client(configuration: Configuration) -> ApiClient:
     return api
 
 
+def _has_ca(configuration: Configuration) -> bool:
+    return bool(configuration.ssl_ca_cert or configuration.ca_cert_data)
+
+
 def _route(configuration: Configuration) -> None:
     try:
         configuration.proxy = configuration.proxy or proxy_for(configuration.host)
     except network.NetworkError as error:
         raise PortError(str(error)) from error
-    middlewares = (refuse_redirects, network.through_proxy) if configuration.proxy else (refuse_redirects,)
+    login = (configuration.middleware,) if isinstance(configuration, KubeconfigConfiguration) else ()
+    middlewares = (refuse_redirects, *login, *((network.through_proxy,) if configuration.proxy else ()))
     # Otherwise aiohttp reads ~/.netrc and the proxy settings again for every request.
     configuration.client_session_kwargs = {"trust_env": False, "middlewares": middlewares}
 
@@ -442,43 +463,28 @@ def parse_answer(text: bytes) -> dict[str, Any]:
     return obj if isinstance(obj, dict) else {}
 
 
-def _error(status: int, headers: Mapping[str, str], text: bytes, request: str) -> PortError:
-    try:
-        answer = read_json(text)
-    except ValueError:
-        answer = None
-    is_status = isinstance(answer, dict) and answer.get("kind") == "Status"
-    message = str(answer.get("message", "")) if is_status else ""
-    message = message or f"{request}: HTTP {status}"
-    if status == 404 and is_status:
-        return GoneError(message)
-    if status == 404:
-        return NotServedError(f"{request}: the API server does not know this kind: install the CRDs")
-    if status == 409:
-        exists = is_status and answer.get("reason") == "AlreadyExists"
-        return AlreadyExistsError(message) if exists else ConflictError(message)
-    if status in _REFUSED:
-        return InvalidError(message, _invalid_fields(answer)) if status == 422 and is_status else RefusedError(message)
-    if status == 401:
-        return UnauthenticatedError(f"the API server refuses the credentials of Lockflight: {message}")
-    if status == 500 and message.startswith("failed to create typed "):
-        return SchemaMismatchError(message)
-    retry_after = headers.get("Retry-After")
-    seconds = float(retry_after) if retry_after and retry_after.isdigit() else None
-    return _BusyError(message, seconds, accepted=status != 429)
-
-
-def _invalid_fields(status: Mapping[str, Any]) -> tuple[str, ...]:
-    causes = (status.get("details") or {}).get("causes") or ()
-    # A rule about a whole custom resource has the field <nil>.
-    return tuple(dict.fromkeys(str(cause["field"]).replace("<nil>", "") for cause in causes if cause.get("field")))
-
-
-def _pause(problem: UnreachableError, attempt: int) -> float:
-    """Seconds until the next attempt: as requested by the server, or else doubling with random variation."""
-    retry_after = problem.retry_after if isinstance(problem, _BusyError) else None
-    base = retry_after if retry_after is not None else 0.1 * 2**attempt
-    return min(base, _LONGEST_PAUSE) * random.uniform(1.0, 1.5)  # noqa: S311
+def _error(failure: Failure, status: int, request: str) -> PortError:
+    message = failure.message or f"{request}: HTTP {status}"
+    if failure.is_page:
+        message = f"{request}: {message} came instead of the answer of the API server"
+    match failure.meaning:
+        case Meaning.NOT_FOUND:
+            return GoneError(message)
+        case Meaning.NOT_SERVED:
+            return NotServedError(f"{request}: the API server does not know this kind: install the CRDs")
+        case Meaning.ALREADY_EXISTS:
+            return AlreadyExistsError(message)
+        case Meaning.CONFLICT:
+            return ConflictError(message)
+        case Meaning.INVALID:
+            return InvalidError(message, failure.invalid_fields)
+        case Meaning.FORBIDDEN | Meaning.REFUSED:
+            return RefusedError(message)
+        case Meaning.UNAUTHENTICATED:
+            return UnauthenticatedError(f"the API server refuses the credentials of Lockflight: {message}")
+        case Meaning.SCHEMA_MISMATCH:
+            return SchemaMismatchError(message)
+    return _BusyError(message, failure)
 
 
 def items_of(answer: Mapping[str, Any]) -> Sequence[dict[str, Any]]:

@@ -35,7 +35,19 @@ class Kubeconfig:
 
     namespace: str
     document: dict[str, Any] = field(repr=False)
-    """A kubeconfig with only this context, its cluster, and its user, for ``load_kube_config_from_dict``."""
+    """A kubeconfig with only this context, its cluster, and its user."""
+    files: str = ""
+    """Where it is from, as a list like KUBECONFIG."""
+
+    @property
+    def cluster(self) -> Mapping[str, Any]:
+        """The fields of its cluster."""
+        return dict(self.document["clusters"][0]["cluster"])
+
+    @property
+    def user(self) -> Mapping[str, Any]:
+        """The fields of its user."""
+        return dict(self.document["users"][0]["user"])
 
 
 def load_kubeconfig(files: str, context: str | None = None) -> Kubeconfig:
@@ -58,7 +70,6 @@ def load_kubeconfig(files: str, context: str | None = None) -> Kubeconfig:
     chosen = merged["contexts"][context]
     cluster, user = (str(chosen.get(key) or "") for key in ("cluster", "user"))
     if not isinstance(merged["clusters"].get(cluster, {}).get("server"), str):
-        # The library would connect to localhost.
         msg = f"{files}: context {context!r} names the cluster {cluster!r}, which is missing or has no server"
         raise KubeconfigFileError(msg)
     document = {
@@ -67,7 +78,7 @@ def load_kubeconfig(files: str, context: str | None = None) -> Kubeconfig:
         "clusters": [{"name": cluster, "cluster": merged["clusters"][cluster]}],
         "users": [{"name": user, "user": merged["users"].get(user, {})}],
     }
-    return Kubeconfig(str(chosen.get("namespace") or "default"), document)
+    return Kubeconfig(str(chosen.get("namespace") or "default"), document, os.pathsep.join(map(str, paths)))
 
 
 def _read(path: Path) -> Mapping[str, Any]:

@@ -11,6 +11,7 @@ from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, GROUP, STACK_L
 from lockflight.api.kinds import Kind
 from lockflight.api.schema import METADATA_LIST, read_json
 from lockflight.cli.commands import AlreadyExistsError, CliError, ForbiddenError, NotFoundError, UnreachableError
+from lockflight.policy.access.api_answers import Failure, Meaning, read_failure
 
 Manifest = dict[str, Any]
 """Unlike ``api.common.Manifest``, it may be edited."""
@@ -113,9 +114,8 @@ class Server:
         """Read the configuration like kubectl: option, KUBECONFIG, ~/.kube/config, then a pod's service account."""
         from lockflight.cli.connection import connect
 
-        self._connection = connect(kubeconfig, context, TIMEOUT)
+        self._connection = connect(kubeconfig, context, TIMEOUT, impersonate)
         self.namespace = self._connection.namespace
-        self._headers = {"Impersonate-User": impersonate} if impersonate else {}
 
     def get(self, kind: Kind, namespace: str, name: str) -> Manifest:
         """One object. Raises NotFoundError."""
@@ -245,15 +245,21 @@ class Server:
         token = ""
         while True:
             query = "&" + urlencode({"limit": str(PAGE), **({"continue": token} if token else {})})
-            page: Manifest = read_json(self._send("GET", path + query, accept=METADATA_LIST))
+            page = self._parse(self._send("GET", path + query, accept=METADATA_LIST))
             items += (item["metadata"] for item in page.get("items") or ())
             token = page.get("metadata", {}).get("continue") or ""
             if not token:
                 return items
 
     def _call(self, method: str, path: str, body: object = None, content: str = "application/json") -> Manifest:
-        answer: Manifest = read_json(self._send(method, path, body, content))
-        return answer
+        return self._parse(self._send(method, path, body, content))
+
+    def _parse(self, text: bytes) -> Manifest:
+        with suppress(ValueError):
+            if isinstance(answer := read_json(text), dict):
+                return answer
+        msg = f"{self._connection.server} does not answer like an API server: check --kubeconfig and --context"
+        raise UnreachableError(msg)
 
     def _send(
         self,
@@ -263,7 +269,7 @@ class Server:
         content: str = "application/json",
         accept: str = "application/json",
     ) -> bytes:
-        headers = {"Accept": accept, "Content-Type": content, "User-Agent": _NAME, **self._headers}
+        headers = {"Accept": accept, "Content-Type": content, "User-Agent": _NAME}
         encoded = None if body is None else json.dumps(body, default=lambda time: time.isoformat()).encode()
         status, text = self._connection.send(method, path, headers, encoded)
         if status >= 300:
@@ -285,18 +291,13 @@ def _path(kind: Kind, namespace: str | None, name: str | None = None) -> str:
 
 def refusal(status: int, text: bytes) -> CliError:
     """The error for an unsuccessful HTTP status: the server's message, and what to do next."""
-    try:
-        answer = json.loads(text)
-        if not isinstance(answer, dict):
-            answer = {}
-    except ValueError:
-        answer = {}
+    failure = read_failure(status, {}, text) or Failure(meaning=Meaning.UNKNOWN)
     # Messages of validation rules may contain line breaks, but an error is printed on one line.
-    message = " ".join(str(answer.get("message") or text[:200].decode(errors="replace") or f"HTTP {status}").split())
-    match status:
-        case 401:
+    message = " ".join((failure.message or text[:200].decode(errors="replace") or f"HTTP {status}").split())
+    match failure.meaning:
+        case Meaning.UNAUTHENTICATED:
             return CliError(f"authentication failed ({message}): log in again, then check kubectl auth whoami")
-        case 403:
+        case Meaning.FORBIDDEN:
             if "denied request" in message:
                 return CliError(message)
             if message.endswith('in the namespace "default"'):
@@ -304,16 +305,16 @@ def refusal(status: int, text: bytes) -> CliError:
             # The API server also answers this for a namespace that does not exist.
             checks = "--namespace and kubectl auth whoami" if " in the namespace " in message else "kubectl auth whoami"
             return ForbiddenError(f"{message}; ask for this permission, or check {checks}")
-        case 404 if not answer.get("details", {}).get("name"):
+        case Meaning.NOT_FOUND | Meaning.NOT_SERVED if not failure.names_object:
             return NotFoundError(
                 f"{GROUP}/{VERSION} is not installed in this cluster: install charts/lockflight, or check --context"
             )
-        case 404:
+        case Meaning.NOT_FOUND | Meaning.NOT_SERVED:
             return NotFoundError(f"{message}; check the name and --namespace")
-        case 409 if answer.get("reason") == "AlreadyExists":
+        case Meaning.ALREADY_EXISTS:
             return AlreadyExistsError(f"{message}: choose another name")
-        case 409:
+        case Meaning.CONFLICT:
             return CliError(f"{message}; the object was changed in the meantime: check it, then repeat the command")
-        case 429 | 500 | 502 | 503 | 504:
+        case Meaning.THROTTLED | Meaning.UNAVAILABLE | Meaning.SCHEMA_MISMATCH | Meaning.INTERCEPTED:
             return UnreachableError(f"the API server is unavailable ({message}): try again")
     return CliError(message)

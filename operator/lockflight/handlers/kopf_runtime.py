@@ -13,6 +13,7 @@ from kopf._core.engines.peering import Identity
 
 from lockflight.adapters import network
 from lockflight.adapters.api_client import api_address
+from lockflight.adapters.kube_middleware import KubeMiddleware
 from lockflight.api.schema import is_shallow, read_json
 
 # HTTP session for Kopf that can read every object the API server can store.
@@ -95,12 +96,20 @@ _CLIENT_TIMEOUT = 310
 
 async def log_in(**kwargs: object) -> Session | None:
     """The credentials of the operator. Called again when the API server refuses a rotated token."""
-    if os.environ.get("KUBECONFIG"):
-        credentials = kopf.login_with_kubeconfig(**kwargs)  # type: ignore[arg-type]
-    elif credentials := kopf.login_with_service_account(**kwargs):  # type: ignore[arg-type]
+    if files := os.environ.get("KUBECONFIG"):
+        return _kubeconfig_session(await KubeMiddleware.log_in_service(files))
+    if credentials := kopf.login_with_service_account(**kwargs):  # type: ignore[arg-type]
         # Kopf would call kubernetes.default.svc, and receive no events while the cluster's DNS is down.
         credentials = replace(credentials, server=api_address())
     return session(credentials) if credentials is not None else None
+
+
+def _kubeconfig_session(middleware: KubeMiddleware) -> Session:
+    """Kopf's own reader knows only some fields, so the watches could have another user than the other requests."""
+    server, proof = middleware.credentials.context.server, middleware.credentials.proof()
+    compared = kopf.ConnectionInfo(server=server, token=proof.authorization, certificate_data=proof.certificate)
+    client = network.session(context=proof.tls, limit=0, middlewares=(middleware,), response_class=_Response)
+    return Session(server=server, credentials=compared, aiohttp_session=client)
 
 
 class _NoDiffs(kopf.DiffBaseStorage):
