@@ -6,7 +6,7 @@ import re
 import shlex
 import zipfile
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatch
 from itertools import chain
@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from lockflight.cli.readers import gatling, kinds, xml_stream
+from lockflight.cli.readers.companions import Outcome
 from lockflight.cli.readers.dotnet import NUnit, XUnit
 from lockflight.cli.readers.jmeter import JMeter
 from lockflight.cli.readers.junit import FailsafeSummary, JUnit, TestNgSummary
@@ -62,6 +63,12 @@ _LOGS: Final = (".log", "-output.txt")
 _COMPRESSED: Final = re.compile(r"\.(?:xml|jsonl?|ndjson|[ct]sv|trx|jtl|tap|sarif)\.(?:gz|bz2|xz|zst|zip)$")
 _ARCHIVE: Final = re.compile(r"\.(?:zip|7z|rar|tgz|tbz2|txz|tar(?:\.(?:gz|bz2|xz|zst))?)$")
 _IN_ARCHIVES: Final = (*_DATA, *chain.from_iterable(_ONLY_REPORTS.values()), "simulation.log")
+_TEST_DATA: Final = re.compile(r"/(?:(?:test-)?classes|resources/(?:main|test))/|/[0-9a-f-]{36}-attachment\.\w+$")
+"""Where Maven and Gradle copy the data of a project, and Allure keeps what a test attaches."""
+
+
+class _SuspectError(ReportError):
+    """The file may or may not be a report. Only for such a file is it safe advice to leave it out."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,26 +102,88 @@ def read_source(path: Path, formats: Collection[Format] = tuple(Format), leave_o
     ``leave_out`` has names, paths, or globs of files and subfolders that do not count as part of a folder or glob.
     """
     reports, ignored, left_out, file = [], [], [], path
+    companions: dict[Path, Kind] = {}
+    suspects: dict[Path, str] = {}
     try:
         if not path.is_dir() and (os.path.lexists(path) or not _is_glob(str(path))):
             return Source(str(path), (read_file(path, formats),))
         for file in _files(path):
-            if any(_is_named(file, Path(pattern)) for pattern in leave_out):
-                left_out.append(file)
-            elif _is_report(file, formats):
-                reports.append(read_file(file, formats))
-            else:
-                ignored.append(file)
+            try:
+                if any(_is_named(file, Path(pattern)) for pattern in leave_out):
+                    left_out.append(file)
+                elif not _is_report(file, formats, is_test_data=_is_test_data(file, path)):
+                    ignored.append(file)
+                elif kind := _companion_kind(file, formats):
+                    companions[file] = kind
+                else:
+                    reports.append(read_file(file, formats))
+            except _SuspectError as error:
+                suspects[file] = str(error)
+        # Once a report has failed, that is the result. Gatling's assertions may tolerate its failed requests.
+        has_failed = any(report.totals.failed for report in reports if report.kind is not kinds.GATLING_STATISTICS)
+        for file, kind in companions.items():
+            if not (has_failed and kind.family is Format.TESTS):
+                _check_companion(file, kind)
     except (OSError, ReportError) as error:
         name, cause = (error.filename or file, error.strerror) if isinstance(error, OSError) else (file, error)
         msg = f"{quote(name, 300)}: {cause}"
-        if file != path:
-            msg += f". To leave it out, add --ignore-report {shlex.quote(quote(file, 300))}"
         raise ReportError(msg) from error
+    _refuse_lone_companions(companions, reports)
+    if suspects:
+        raise ReportError(_describe_suspects(suspects, [*companions, *(report.path for report in reports)]))
     if not reports:
         msg = f"{path}: no report was found there ({_names(formats)}); check that the run has written its reports"
         raise ReportError(msg)
-    return Source(str(path), tuple(reports), tuple(ignored), tuple(left_out))
+    return Source(str(path), tuple(reports), tuple(sorted([*ignored, *companions])), tuple(left_out))
+
+
+def _companion_kind(path: Path, formats: Collection[Format]) -> Kind | None:
+    """The kind of a file that may lie unread beside a report; None for any other."""
+    kind = kind_of(_head(path))
+    return kind if kind and kind.family in formats and (kind.check or kind is kinds.K6_MEASUREMENTS) else None
+
+
+def _check_companion(path: Path, kind: Kind) -> None:
+    """Raise ReportError if the file shows that its run did not succeed."""
+    if kind.check is None:
+        return
+    outcome = kind.check(_text(path))
+    if outcome is Outcome.FAILED and kind.family is Format.SARIF:
+        msg = f"it is {kind.name}, and has findings that cannot be judged: {kind.advice}, and name that report"
+    elif outcome is Outcome.FAILED:
+        msg = (
+            f"it is {kind.name}, and shows a failure: record that with attest --result Failed, "
+            "or run the tests again with an empty report folder"
+        )
+    elif outcome is Outcome.UNFINISHED or is_truncated_json(_text(path)):
+        msg = f"it is {kind.name}, and does not show that the run finished: run it again with an empty report folder"
+    else:
+        return
+    raise ReportError(msg)
+
+
+def _refuse_lone_companions(companions: Mapping[Path, Kind], reports: Sequence[Report]) -> None:
+    """Raise ReportError if no report was read that a companion could belong to."""
+    has_tests = any(report.format is Format.TESTS for report in reports)
+    summaries = sum(report.kind is kinds.K6_SUMMARY for report in reports)
+    runs = Counter(file.suffix for file, kind in companions.items() if kind is kinds.K6_MEASUREMENTS)
+    for file, kind in companions.items():
+        # Only its summary shows whether a run of k6 crossed a threshold.
+        lacks_summary = kind is kinds.K6_MEASUREMENTS and runs[file.suffix] > summaries
+        if not reports or lacks_summary or (kind.family is Format.TESTS and not has_tests):
+            msg = f"{quote(file, 300)}: {_not_read(kind)}"
+            raise ReportError(msg)
+
+
+def _describe_suspects(suspects: Mapping[Path, str], results: Sequence[Path]) -> str:
+    """Names of files can change with each run, so the advice names their folder, unless that has results."""
+    file, cause = next(iter(suspects.items()))
+    problem = f"{quote(file, 300)}: {cause}"
+    if not results:
+        return problem
+    is_apart = bool(file.parent.name) and not any(_is_named(each, file.parent) for each in results)
+    subject, name = ("its folder", file.parent) if is_apart else ("it", file)
+    return f"{problem}. Only if {subject} has no results of a run, add --ignore-report {shlex.quote(quote(name, 300))}"
 
 
 def read_file(path: Path, formats: Collection[Format]) -> Report:
@@ -130,7 +199,7 @@ def read_file(path: Path, formats: Collection[Format]) -> Report:
     try:
         text = decode(chunks())
         head = next(text, "")
-        report = _read(path, _kind_to_read(head, formats), chain([head], text), formats)
+        report = _read(path, _kind_to_read(path, head, formats), chain([head], text), formats)
     except bounded.TooLargeError as error:
         msg = f"{error}: split it into several reports"
         raise ReportError(msg) from error
@@ -157,9 +226,9 @@ def _counter_for(root: str) -> _Counter:
     raise OtherFormatError(msg)
 
 
-def _kind_to_read(head: str, formats: Collection[Format]) -> Kind:
+def _kind_to_read(path: Path, head: str, formats: Collection[Format]) -> Kind:
     """Raises ReportError, which says what the file is instead."""
-    kind, root = kind_of(head), root_of(head)
+    kind, root = _kind_of_file(path, head), root_of(head)
     if not head:
         msg = "it is empty, so it cannot serve as evidence"
     elif kind is None and head.startswith("<") and root is None and Format.TESTS in formats:
@@ -169,7 +238,7 @@ def _kind_to_read(head: str, formats: Collection[Format]) -> Kind:
     elif kind is None or kind.family is None:
         msg = _unknown(formats) + (f": its root element is <{quote(root)}>" if root else "")
     elif kind.advice:
-        msg = f"it is {kind.name}, which is not read: {kind.advice}"
+        msg = _not_read(kind)
     elif kind.family not in formats:
         msg = f"it is {kind.name}: give it with {_OPTIONS[kind.family]}"
     else:
@@ -195,6 +264,15 @@ def _read(path: Path, kind: Kind, text: Iterable[str], formats: Collection[Forma
         raise OtherFormatError(_unknown(formats)) from error
 
 
+def _kind_of_file(path: Path, head: str) -> Kind | None:
+    can_be_searched = path.is_file() and path.stat().st_size <= MAX_BYTES  # A pipe can be read only once.
+    return kind_of(head, _text(path) if can_be_searched else ())
+
+
+def _not_read(kind: Kind) -> str:
+    return f"it is {kind.name}, which is not read: {kind.advice}"
+
+
 def _unknown(formats: Collection[Format]) -> str:
     return f"it is in none of the formats that are read ({_names(formats)})"
 
@@ -203,7 +281,13 @@ def _names(formats: Collection[Format]) -> str:
     return ", ".join(_READ[each] for each in formats)
 
 
-def _is_report(path: Path, formats: Collection[Format]) -> bool:
+def _is_test_data(file: Path, source: Path) -> bool:
+    """Folders that the user has named do not count."""
+    below = [part for part in file.parts if part not in source.parts]
+    return _TEST_DATA.search("/" + "/".join(below)) is not None
+
+
+def _is_report(path: Path, formats: Collection[Format], *, is_test_data: bool) -> bool:
     """Whether a file in a folder has to be read. Raises ReportError if it may be a report, and cannot be read."""
     name = path.name.lower()
     if name.startswith("._"):  # macOS keeps the attributes of a file under such a name.
@@ -215,35 +299,36 @@ def _is_report(path: Path, formats: Collection[Format]) -> bool:
             msg = "it is not a regular file"
             raise ReportError(msg)
         return has_the_name or is_xml
-    if _COMPRESSED.search(name) or (_ARCHIVE.search(name) and _may_contain_reports(path)):
+    if not is_test_data and (_COMPRESSED.search(name) or (_ARCHIVE.search(name) and _may_contain_reports(path))):
         msg = "it is compressed, and may be a report: unpack it"
-        raise ReportError(msg)
+        raise _SuspectError(msg)
     if name == "simulation.log" and Format.TESTS in formats:
         gatling.check_log(path)
     head = _head(path)
-    kind = kind_of(head)
+    kind = _kind_of_file(path, head)
     if has_the_name or (is_xml and kind is None and root_of(head) is None):
         return True
     if kind is not None:
         return kind.family in formats and not (kind.advice and name.endswith(_LOGS))
-    if not head:
+    if not head and not is_test_data:
         # Tools create their report when they start, and write it when they end.
         return name.endswith((".json", ".jsonl", ".ndjson")) or (name.endswith(_TABLES) and Format.TESTS in formats)
-    _refuse_if_suspect(path, formats)
+    if not is_test_data:
+        _refuse_if_suspect(path, formats)
     return False
 
 
 def _refuse_if_suspect(path: Path, formats: Collection[Format]) -> None:
     """Raise ReportError if a file of no known format looks like a report, or like what is left of one."""
     name = path.name.lower()
-    if name.endswith(_DATA):
-        text = decode(bounded.chunks(path, MAX_BYTES))
-        if reason := suspicion(next(text, ""), text, formats, is_table=name.endswith(_TABLES)):
-            msg = f"it may be a report ({reason}), but {_unknown(formats)}"
-            raise ReportError(msg)
-    if name.endswith(".json") and is_truncated_json(decode(bounded.chunks(path, MAX_BYTES))):
+    if name.endswith(".json") and is_truncated_json(_text(path)):
         msg = "it is truncated JSON, and may be the report of a run that was aborted"
         raise ReportError(msg)
+    if name.endswith(_DATA):
+        text = _text(path)
+        if reason := suspicion(next(text, ""), text, formats, is_table=name.endswith(_TABLES)):
+            msg = f"it may be a report ({reason}), but {_unknown(formats)}"
+            raise _SuspectError(msg)
 
 
 def _may_contain_reports(archive: Path) -> bool:
@@ -259,6 +344,13 @@ def _may_contain_reports(archive: Path) -> bool:
         # A trace of Playwright has what the browser loaded.
         names = [name for name in names if not name.startswith("resources/")]
     return any(name.endswith(_IN_ARCHIVES) or _COMPRESSED.search(name) or _ARCHIVE.search(name) for name in names)
+
+
+def _text(path: Path) -> Iterator[str]:
+    try:
+        yield from decode(bounded.chunks(path, MAX_BYTES))
+    except bounded.TooLargeError as error:
+        raise ReportError(str(error)) from error
 
 
 def _head(path: Path) -> str:

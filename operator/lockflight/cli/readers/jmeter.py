@@ -46,6 +46,7 @@ class JMeter(XmlTally):
 
 def count_samples(chunks: Iterable[str]) -> Totals:
     """The totals of a CSV file with a header. Raises ReportError if it shows neither a failure nor a complete run."""
+    csv.field_size_limit(max(csv.field_size_limit(), MAX_LINE))
     lines, tally = _lines(chunks), Tally()
     first = next(lines, "")
     delimiter = _DELIMITER.search(first.rstrip("\r\n"))

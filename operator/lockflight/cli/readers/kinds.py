@@ -1,4 +1,4 @@
-"""Tells from its beginning what a file is, whatever its name: a report that is read, another report, or no report."""
+"""Tells from its content what a file is, whatever its name: a report that is read, another report, or no report."""
 
 import re
 from collections.abc import Callable, Iterable
@@ -6,7 +6,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
-from lockflight.cli.readers import cucumber, gatling, jmeter, k6
+from lockflight.cli.readers import companions, cucumber, gatling, jmeter, k6
+from lockflight.cli.readers.text import overlapping
 from lockflight.cli.readers.totals import Totals
 
 
@@ -31,14 +32,16 @@ class Kind:
     """For a report that is not read: how to get one that is."""
     count: Callable[[Iterable[str]], Totals] | None = None
     """The reader, unless the report is XML or SARIF."""
+    check: companions.Check | None = None
+    """For a report that is not read: tells whether it may lie beside one that passes."""
 
 
-def _tests(name: str, advice: str, *signs: str) -> Kind:
-    return Kind(name, Format.TESTS, signs, advice)
+def _tests(name: str, advice: str, *signs: str, check: companions.Check | None = None) -> Kind:
+    return Kind(name, Format.TESTS, signs, advice, check=check)
 
 
-def _scan(name: str, advice: str, *signs: str) -> Kind:
-    return Kind(name, Format.SARIF, signs, advice)
+def _scan(name: str, advice: str, *signs: str, check: companions.Check | None = None) -> Kind:
+    return Kind(name, Format.SARIF, signs, advice, check=check)
 
 
 _JUNIT: Final = "have the tool write JUnit XML"
@@ -72,25 +75,41 @@ GATLING_STATISTICS: Final = Kind(
 JMETER_STATISTICS: Final = Kind(
     "JMeter's statistics", Format.TESTS, ("{transaction sampleCount errorCount",), count=jmeter.count_statistics
 )
+K6_SUMMARY: Final = Kind(
+    "a summary of k6",
+    Format.TESTS,
+    ("{root_group", "{metrics iteration_duration", "{metrics http_req_duration"),
+    count=k6.count_thresholds,
+)
+K6_MEASUREMENTS: Final = _tests(
+    "k6's raw measurements", "use k6 run --summary-export FILE", "^metric_name,timestamp,", "{metric submetrics"
+)
 
 _KINDS: Final = (
     # These have the root element of a format that is read.
-    _tests("the XML of CppUnit or AUnit", _JUNIT, r"<TestRun\b[^>]*>\s*<(?:FailedTests|SuccessfulTests|Statistics)"),
-    _tests("Allure's XML", _JUNIT, r"<test-suite\s[^>]*allure"),
+    _tests(
+        "the XML of CppUnit or AUnit",
+        _JUNIT,
+        r"<TestRun\b[^>]*>\s*<(?:FailedTests|SuccessfulTests|Statistics)",
+        check=companions.CPPUNIT,
+    ),
+    _tests("Allure's XML", _JUNIT, r"<test-suite\s[^>]*allure", check=companions.ALLURE_XML),
     XML_TESTS,
     SARIF,
     Kind(
         "Cucumber's JSON",
         Format.TESTS,
-        ("[elements keyword", "[elements steps", "[elements before", "[keyword uri", "[keyword location status"),
+        (
+            "[elements keyword",
+            "[elements steps",
+            "[elements before",
+            "[elements after",
+            "[keyword uri",
+            "[keyword location status",
+        ),
         count=cucumber.count_scenarios,
     ),
-    Kind(
-        "a summary of k6",
-        Format.TESTS,
-        ("{root_group", "{metrics iteration_duration", "{metrics http_req_duration"),
-        count=k6.count_thresholds,
-    ),
+    K6_SUMMARY,
     GATLING_ASSERTIONS,
     GATLING_STATISTICS,
     JMETER_STATISTICS,
@@ -98,7 +117,7 @@ _KINDS: Final = (
         "JMeter's CSV",
         Format.TESTS,
         (
-            r'^(?="?\w+"?[,;|\t][\w",;|\t .-]+(?:[\r\n]|$))'
+            r'^(?="?\w+"? *[,;|\t][\w",;|\t .-]+(?:[\r\n]|$))'
             r"(?i:(?=.*\b(?:timeStamp|elapsed)\b)(?=.*\blabel\b).*\b(?:success|responseCode)\b)",
         ),
         count=jmeter.count_samples,
@@ -108,42 +127,61 @@ _KINDS: Final = (
         "set jmeter.save.saveservice.print_field_names=true",
         r"^\d{13}([,;|\t])\d+\1[^\n]*\1(?:true|false)\b",
     ),
-    _tests(
-        "k6's raw measurements", "use k6 run --summary-export FILE", "^metric_name,timestamp,", "{metric submetrics"
-    ),
+    K6_MEASUREMENTS,
     _tests("Locust's statistics", _JUNIT, '^"?Type"?,"?Name"?,"?Request Count'),
-    _tests("Robot Framework's JSON", "use its output.xml", r'^\{\s*"generator"\s*:\s*"R[oe]bot '),
-    _tests("Cucumber's messages", "use its formatter json or junit", "{meta protocolVersion implementation"),
-    _tests("the JSON of go test", "use gotestsum --junitfile FILE", "{Action Package"),
-    _tests("the JSON of Jest or Vitest", _JUNIT, "{numFailedTests"),
-    _tests("Mocha's JSON", _JUNIT, "{stats passes failures pending"),
-    _tests("Playwright's JSON", "use --reporter=junit", "{config rootDir suites"),
-    _tests("RSpec's JSON", _JUNIT, "{examples summary_line"),
-    _tests("Dart's JSON", _JUNIT, "{protocolVersion runnerVersion"),
-    _tests("a result of Allure", _JUNIT, "{uuid historyId", "{uuid befores", "{uuid afters"),
-    _tests("TAP", _JUNIT, r"^(?:TAP version \d+|1\.\.\d+)\r?\n", r"^(?:not )?ok 1\b"),
-    _tests("Boost.Test's XML", "use --log_format=JUNIT", r"<TestLog\b"),
-    _tests("Catch2's XML", "use --reporter junit", r"<Catch(?:2TestRun)?\b"),
-    _tests("CTest's XML for CDash", "use ctest --output-junit FILE", r"<Site\b[^>]*>\s*<Testing>"),
+    _tests(
+        "Robot Framework's JSON", "use its output.xml", r'^\{\s*"generator"\s*:\s*"R[oe]bot ', check=companions.ROBOT
+    ),
+    _tests(
+        "Cucumber's messages",
+        "use its formatter json or junit",
+        "{meta protocolVersion implementation",
+        check=companions.CUCUMBER,
+    ),
+    _tests("the JSON of go test", "use gotestsum --junitfile FILE", "{Action Package", check=companions.check_go),
+    _tests("the JSON of Jest or Vitest", _JUNIT, "{numFailedTests", check=companions.JEST),
+    _tests("Mocha's JSON", _JUNIT, "{stats passes failures pending", check=companions.MOCHA),
+    _tests("Playwright's JSON", "use --reporter=junit", "{config rootDir suites", check=companions.PLAYWRIGHT),
+    _tests(
+        "pytest's JSON",
+        "use --junitxml",
+        "{created exitcode root summary",
+        r'^\{"pytest_version":',
+        check=companions.PYTEST,
+    ),
+    _tests("CTRF", _JUNIT, "{results tool summary tests passed failed other", check=companions.CTRF),
+    _tests("RSpec's JSON", _JUNIT, "{examples summary_line", check=companions.RSPEC),
+    _tests("Dart's JSON", _JUNIT, "{protocolVersion runnerVersion", check=companions.DART),
+    _tests(
+        "a result of Allure", _JUNIT, "{uuid historyId", "{uuid befores", "{uuid afters", check=companions.check_allure
+    ),
+    _tests("TAP", _JUNIT, r"^(?:TAP version \d+|1\.\.\d+)\r?\n", r"^(?:not )?ok 1\b", check=companions.check_tap),
+    _tests("Boost.Test's XML", "use --log_format=JUNIT", r"<TestLog\b", check=companions.BOOST),
+    _tests("Catch2's XML", "use --reporter junit", r"<Catch(?:2TestRun)?\b", check=companions.CATCH2),
+    _tests(
+        "CTest's XML for CDash", "use ctest --output-junit FILE", r"<Site\b[^>]*>\s*<Testing>", check=companions.CTEST
+    ),
     _scan(
         "Trivy's JSON",
         "give the scan of an image to attest --scan, or use trivy --format sarif",
         "{SchemaVersion ArtifactName",
         "{Results Target",
         "[Target Vulnerabilities",
+        check=companions.TRIVY,
     ),
     _scan(
         "Grype's JSON",
         "give the scan of an image to attest --scan, or use grype --output sarif",
         "{matches vulnerability artifact",
         "{matches source descriptor",
+        check=companions.GRYPE,
     ),
-    _scan("Semgrep's JSON", "use semgrep --sarif", "{results errors paths scanned"),
-    _scan("Snyk's JSON", "use snyk --sarif-file-output=FILE", "{vulnerabilities packageManager"),
+    _scan("Semgrep's JSON", "use semgrep --sarif", "{results errors paths scanned", check=companions.SEMGREP),
+    _scan("Snyk's JSON", "use snyk --sarif-file-output=FILE", "{vulnerabilities packageManager", check=companions.SNYK),
     _scan("a report of ZAP", _SARIF, r"<OWASPZAPReport\b", "{@version @generated site"),
-    _scan("Checkstyle's XML", _SARIF, r"<checkstyle\b"),
-    _scan("the XML of SpotBugs", _SARIF, r"<BugCollection\b"),
-    _scan("PMD's XML", _SARIF, r"<pmd[\s>]"),
+    _scan("Checkstyle's XML", _SARIF, r"<checkstyle\b", check=companions.CHECKSTYLE),
+    _scan("the XML of SpotBugs", _SARIF, r"<BugCollection\b", check=companions.SPOTBUGS),
+    _scan("PMD's XML", _SARIF, r"<pmd[\s>]", check=companions.PMD),
     # These use the words of reports, or are large.
     Kind(
         "coverage",
@@ -178,10 +216,17 @@ _PROLOG: Final = re.compile(
     re.DOTALL | re.IGNORECASE,
 )
 _KEY: Final = re.compile(r'"([\w@]{1,40})"\s*:')
+_READ_KINDS: Final = tuple(kind for kind in _KINDS if kind.count)
+_READ_KEYS: Final = frozenset(
+    key for kind in _READ_KINDS for sign in kind.signs if sign.startswith(("{", "[")) for key in sign[1:].split()
+)
 
 
-def kind_of(head: str) -> Kind | None:
-    """The kind of the file that begins with this text; None if it is not known."""
+def kind_of(head: str, whole: Iterable[str] = ()) -> Kind | None:
+    """The kind of the file that begins with this text; None if it is not known.
+
+    If JSON does not show its kind there, its ``whole`` text is searched for the keys of the formats that are read.
+    """
     prolog = _PROLOG.match(head)
     keys = set(_KEY.findall(head)) if head.startswith(("{", "[")) else set()
 
@@ -192,7 +237,14 @@ def kind_of(head: str) -> Kind | None:
             return re.match(sign, head) is not None
         return head.startswith(sign[0]) and keys.issuperset(sign[1:].split())
 
-    return next((kind for kind in _KINDS if any(map(applies, kind.signs))), None)
+    def first(candidates: Iterable[Kind]) -> Kind | None:
+        return next((kind for kind in candidates if any(map(applies, kind.signs))), None)
+
+    if (kind := first(_KINDS)) or not keys:
+        return kind
+    for text in overlapping(whole):
+        keys |= _READ_KEYS.intersection(_KEY.findall(text))
+    return first(_READ_KINDS)
 
 
 def root_of(head: str) -> str | None:

@@ -6,13 +6,13 @@ build folder.
 
 import re
 from collections.abc import Collection, Iterable
+from itertools import chain
 from typing import Final
 
 from lockflight.cli.readers.json_stream import JsonStream
 from lockflight.cli.readers.kinds import Format, root_of
-from lockflight.cli.readers.text import ReportError, quote
+from lockflight.cli.readers.text import ReportError, overlapping, quote
 
-_OVERLAP: Final = 256
 _ROOTS: Final = {
     Format.TESTS: re.compile(r"test(?!.?data)|result|suite"),
     Format.SARIF: re.compile(r"scan|lint|result|issue|finding|violation|problem"),
@@ -30,6 +30,7 @@ _STATEMENTS: Final = {
         r"(?:pass(?:ed)?|fail(?:ed|ure)?|error(?:ed)?|broken|crashed|aborted|timed?[ _-]?out|ko|nok|not[ _]ok)\b",
         r"""(?:success(?:ful)?|succeeded|\bok|\bpass)"?\s{0,9}[:=>]\s{0,9}["']?false\b""",
         r"""error(?:s|[_-]?count)"?\s{0,9}[:=>]\s{0,9}["']?[1-9]""",
+        r'"result"\s{0,9}:\s{0,9}false\b',
         r"<error[\s>]",
     ),
     Format.SARIF: (),
@@ -45,7 +46,7 @@ _IN_DOCUMENTS: Final = {
     for family, names in _NAMES.items()
 }
 _IN_TABLES: Final = {
-    family: re.compile(rf'(?:^|[,;\t])"?(?:{cells})"?(?=[,;\t\r\n]|$)', re.MULTILINE)
+    family: re.compile(rf'(?:^|[,;|\t])[ "]*+(?:{cells})[ "]*+(?=[,;|\t\r\n]|$)', re.MULTILINE)
     for family, cells in _CELLS.items()
 }
 
@@ -59,15 +60,12 @@ def suspicion(head: str, rest: Iterable[str], families: Collection[Format], *, i
         if any(_ROOTS[family].search(root.lower()) for family in families):
             return syntax
     patterns = [(_IN_TABLES if is_table else _IN_DOCUMENTS)[family] for family in families]
-    text, chunks = head, iter(rest)
-    while True:
+    for text in overlapping(chain([head], rest)):
         lowered = text.lower()
         if found := next(filter(None, (pattern.search(lowered) for pattern in patterns)), None):
             words = " ".join(re.findall(r"[\w%-]+", found[0]))
             return f'{syntax} that says "{quote(words)}"'
-        if (chunk := next(chunks, None)) is None:
-            return None
-        text = text[-_OVERLAP:] + chunk
+    return None
 
 
 def is_truncated_json(chunks: Iterable[str]) -> bool:

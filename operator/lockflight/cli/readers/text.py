@@ -2,7 +2,7 @@
 
 import codecs
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
 from typing import Final
@@ -10,6 +10,7 @@ from typing import Final
 from lockflight.memory import files
 
 CHUNK_BYTES: Final = files.CHUNK_BYTES
+_OVERLAP: Final = 256
 
 
 class ReportError(Exception):
@@ -65,6 +66,14 @@ def decode(chunks: Iterator[bytes]) -> Iterator[str]:
     except UnicodeError as error:
         msg = f"it cannot be read as {encoding}: save it as UTF-8"
         raise ReportError(msg) from error
+
+
+def overlapping(chunks: Iterable[str]) -> Iterator[str]:
+    """Each piece after the end of the one before, so that a search finds a few words wherever they are."""
+    text = ""
+    for chunk in chunks:
+        text = text[-_OVERLAP:] + chunk
+        yield text
 
 
 def _encoding(head: bytes) -> str:

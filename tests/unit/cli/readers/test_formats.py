@@ -94,6 +94,12 @@ def dashboard(errors):
 GOOD, GOOD_TEST = 'result="Passed"', step("test", "PASS")
 SAMPLE = '<httpSample s="true"/>'
 CHECKS = {"passes": 9, "fails": 1}
+TOLERATED = CHECKS | {"thresholds": {"rate>0.8": False}}
+
+
+def tagged(*tags):
+    return {"checks": {"passes": 18, "fails": 2}} | {f"checks{{{each}}}": TOLERATED for each in tags}
+
 
 PASSED = {
     "NUnit 3": (nunit(GOOD, 'result="Warning"', 'result="Skipped"', 'result="Inconclusive"'), 4, 2),
@@ -120,6 +126,17 @@ PASSED = {
     "k6's export": (k6(False), 1, 0),
     "k6's handleSummary": (k6({"ok": True}), 1, 0),
     "k6 with checks that may fail": (k6(False, checks=CHECKS | {"thresholds": {"rate>0.8": False}}), 2, 0),
+    "k6 with tags that cover all failed checks": (k6(False, **tagged("kind:a", "kind:b")), 3, 0),
+    "k6 with requests that may fail": (k6(False, http_req_failed=TOLERATED), 2, 0),
+    "k6 with other statistics": (k6(False, lag={"med": 0, "p(99.9)": 1}), 1, 0),
+    "k6 with a counter of no errors": (k6(False, lag={"count": 0, "rate": 0}), 1, 0),
+    "k6 with many metrics": (k6(False, **{f"{each:0300}": {} for each in range(1000)}), 1, 0),
+    "Cucumber with a screenshot first": (
+        json.dumps([{"elements": [{"after": [result("passed", data="a" * 300_000)], **scenario("passed")}]}]),
+        1,
+        0,
+    ),
+    "JMeter's CSV with a long field": (table("true").replace("Pay", "a" * 900_000), 1, 0),
     "Gatling": (assertions(True, True), 2, 0),
     "JUnit with a wrapper": (suite(f"<testcases>{OK}</testcases>"), 1, 0),
     "JUnit with an attachment": (suite(case(body="<attachments><file/></attachments>") + "<host/>"), 1, 0),
@@ -148,6 +165,7 @@ FAILED = {
     "JMeter sample in a sample": jtl('<sample s="true"><httpSample s="false"/></sample>'),
     "JMeter assertion": jtl('<sample s="true"><assertionResult><error>true</error></assertionResult></sample>'),
     "JMeter's CSV": table("true", "false"),
+    "JMeter's CSV with a padded header": "timeStamp ,elapsed ,label ,success \n1,2,Pay,false\n",
     "JMeter's dashboard": dashboard(1),
     "k6's export": k6(True),
     "k6's handleSummary": k6({"ok": False}),
@@ -173,6 +191,10 @@ REFUSED = {
     "k6 after a failed setup": (k6(False, iterations=0), "setup failed"),
     "k6 without measurements": (k6(False, lag={"min": 0, "max": 0}), "nothing was measured"),
     "k6 with failed checks": (k6(False, checks=CHECKS), "1 checks failed"),
+    "k6 with failed checks of another tag": (k6(False, **tagged("kind:a")), "1 checks failed"),
+    "k6 with tags that may overlap": (k6(False, **tagged("kind:a", "kind: a", "team:b")), "1 checks failed"),
+    "k6 with failed requests": (k6(False, http_req_failed=CHECKS), "9 requests failed"),
+    "k6 with other statistics of nothing": (k6(False, lag={"avg": 0, "p(95)": 0}), "nothing was measured"),
     "k6 threshold without a result": (k6({}), "no result"),
     "Gatling without assertions": (assertions(), "no assertions"),
     "Gatling's statistics alone": (stats(5, 0), "nothing to judge"),
@@ -180,8 +202,11 @@ REFUSED = {
     "JUnit with only unknown elements": (suite("<entry/>"), "<entry> in <testsuite>"),
     "JUnit with an unknown failure": (suite(case(body="<crashed/>")), "<crashed> in <testcase>"),
     "JUnit with a status as text": (suite(case(body="<status>failed</status>")), "<status> in <testcase>"),
-    "Trivy": ('{"SchemaVersion": 2, "ArtifactName": "a"}', "Trivy's JSON.*attest --scan.*--format sarif"),
-    "Grype": ('{"matches": [], "source": {}, "descriptor": {}}', "Grype's JSON.*--output sarif"),
+    "Trivy": (
+        '{"SchemaVersion": 2, "ArtifactName": "a", "Results": [{"Severity": "HIGH"}]}',
+        "Trivy's JSON.*attest --scan.*--format sarif",
+    ),
+    "Grype": ('{"matches": [{}], "source": {}, "descriptor": {}}', "Grype's JSON.*--output sarif"),
     "go test": ('{"Action":"fail","Package":"a"}\n', "go test"),
     "TAP": ("TAP version 13\nnot ok 1\n", "TAP"),
 }
@@ -283,7 +308,8 @@ def test_the_samples_do_not_depend_on_where_a_chunk_ends(monkeypatch):
 
 
 SUSPECTS = {
-    "assertions.xml": suite("", 'tests="0"'),
+    "comment.json": "// Gatling\n" + assertions(False),
+    "padded.csv": "name , verdict\na , FAIL \n",
     "root.xml": "<TestSummary/>",
     "attribute.xml": '<run><step outcome="FAILED"/></run>',
     "late.json": json.dumps({"picture": "a" * 300_000, "steps": [{"state": "failed"}]}),
@@ -292,12 +318,13 @@ SUSPECTS = {
     "table.csv": "name;verdict\na;FAIL\n",
     "scan.json": '{"items": [{"severity": "high"}]}',
     "junit.xml.gz": "\x1f",
-    "empty.jtl": "",
-    "empty.csv": "",
-    "empty.jsonl": "",
-    "empty.ndjson": "",
     "damaged.zip": "PK",
     "results.tar.gz": "\x1f",
+}
+UNFINISHED = {
+    **{f"empty.{suffix}": "" for suffix in ("jtl", "csv", "json", "jsonl", "ndjson")},
+    "truncated.json": '{"failures": [',
+    "assertions.xml": suite("", 'tests="0"'),
     "nunit3.xml": '<test-run total="5" passed="5" result="Passed"/>',
     "nunit2.xml": '<test-results total="5" failures="0"><test-suite><results/></test-suite></test-results>',
 }
@@ -328,6 +355,12 @@ def test_a_file_that_may_be_a_report_is_refused_with_the_way_out(name):
     with pytest.raises(ReportError, match=f"^all/{name}: .*add --ignore-report all/{name}$"):
         verdict(SUSPECTS[name], f"all/{name}")
     assert judge([read_source(Path("all"), leave_out=[f"all/{name}"])]).passed
+
+
+@pytest.mark.parametrize("name", UNFINISHED)
+def test_nobody_is_advised_to_leave_out_an_unfinished_report(name):
+    with pytest.raises(ReportError, match=f"^all/{name}: (?!.*--ignore-report)"):
+        verdict(UNFINISHED[name], f"all/{name}")
 
 
 def test_ordinary_companions_raise_no_alarm():

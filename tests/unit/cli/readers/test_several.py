@@ -105,7 +105,7 @@ def test_a_glob_follows_links_but_not_in_circles():
         ("--junit", "b.xml", "", "it is empty"),
         ("--junit", "b.xml", "<?xml version", "it is not valid XML"),
         ("--junit", "b.tmp", suite()[:-3], "it is not valid XML"),
-        ("--junit", "b.xml", "<TestLog/>", "it is Boost.Test's XML"),
+        ("--junit", "b.xml", "<TestLog><Error/></TestLog>", "it is Boost.Test's XML"),
         ("--junit", "b.xml", '<!DOCTYPE other SYSTEM "a.dtd"><testsuite/>', "it declares a document type"),
         ("--sarif", "b.sarif", "{}", "it is not a SARIF"),
         ("--sarif", "b.json", log(run())[:-3], "it is not valid JSON"),
