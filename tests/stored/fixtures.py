@@ -1,5 +1,6 @@
 """What released versions stored, loaded into today's in-memory world. ``record.py`` says how it was written."""
 
+import base64
 import json
 import lzma
 from dataclasses import dataclass, replace
@@ -10,10 +11,14 @@ from typing import Any
 
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
+from lockflight.policy.live.facts import ref_of
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.charts import PulledChart
-from lockflight.ports.helm import HelmJob, Recorded
+from lockflight.ports.helm import HelmJob, Recorded, Rendered
+from tests.fakes.central import FakeCentralTools
+from tests.fakes.clusters import OtherCluster
 from tests.fakes.helm import StoredRevision
+from tests.workflow.hubs import Hub
 from tests.workflow.test_canaries import render as render_rollout
 from tests.workflow.test_deployers import ToolWorld
 from tests.workflow.test_metrics import MeasuredWorld
@@ -42,6 +47,9 @@ class Stored:
     def __getitem__(self, part: str) -> Any:
         return json.loads(json.dumps(_situations(self.format)[self.name][part]))
 
+    def __contains__(self, part: str) -> bool:
+        return part in _situations(self.format)[self.name]
+
     def world(self) -> FakeWorld:
         """The cluster a minute later. Today's operator starts with ``restart``."""
         world = self._empty_world()
@@ -58,6 +66,8 @@ class Stored:
         world.cluster.rbacs |= {(namespace, kind, name): obj for namespace, kind, name, obj in self["rbac"]}
         for row in self["helm"]:
             world.helm._kept[row["namespace"], row["revision"]["helm_release"]].append(_revision(row))
+        if "surroundings" in self:
+            _add_surroundings(world, self["surroundings"])
         live = {obj["metadata"]["name"]: obj for obj in self["live"]}
         rendered = {
             obj["metadata"]["name"]: obj for name in world.cluster.namespaces for obj in world.helm.live(name).values()
@@ -69,10 +79,12 @@ class Stored:
         return world
 
     def _empty_world(self) -> FakeWorld:
-        """With the metrics server, the tool, or the chart that the situation needs."""
+        """With the metrics server, the archive, the tool, or the chart that the situation needs."""
         if self.name.startswith("metrics"):
             return MeasuredWorld()
-        if "tools" in _situations(self.format)[self.name]:
+        if self.name == "backed up":
+            return Hub()
+        if "tools" in self:
             return _with_tools(self["tools"])
         world = FakeWorld()
         if self.name.startswith("canary"):
@@ -80,8 +92,26 @@ class Stored:
         return world
 
 
+def _add_surroundings(world: FakeWorld, stored: dict[str, Any]) -> None:
+    world.helm._render = lambda job: Rendered(tuple(stored["rendered"][f"{job.helm_release} {job.values['greeting']}"]))
+    for reference, document in stored["signatures"]:
+        world.artifact_signatures.attach(reference, document.encode())
+    world.clusters.clusters = {name: OtherCluster() for name in stored["clusters"]}
+    world.cluster.configs = {tuple(key): content.encode() for *key, content in stored["configs"]}
+    world.cluster.annotations.update(stored["annotations"])
+    for name, settings in stored["settings"].items():
+        world.cluster.namespaces[name] = replace(world.cluster.namespaces[name], settings=frozenset(settings))
+    if isinstance(world, Hub):
+        world.archive.contents = {name: base64.b64decode(content) for name, content in stored["archive"].items()}
+
+
 def _with_tools(stored: dict[str, Any]) -> ToolWorld:
     world = ToolWorld()
+    if destinations := stored.get("destinations"):
+        world.tools = FakeCentralTools(world.helm, world.faults.around)
+        world.tools.destinations, world.cluster.lives = destinations, world.tools.live
+    for namespace, objects in stored.get("own", {}).items():
+        world.tools.own[namespace] = {ref_of(obj, namespace): obj for obj in objects}
     world.tools.applications, world.tools._applied = stored["applications"], stored["applied"]
     for namespace, helm_release, number, fields in stored["records"]:
         tuples = {name: tuple(value) for name, value in fields.items() if isinstance(value, list)}
@@ -93,7 +123,7 @@ def _revision(row: dict[str, Any]) -> StoredRevision:
     fields = {name: value for name, value in row["revision"].items() if not name.endswith("_at")}
     revision = Revision(**fields | {"status": HelmStatus(fields["status"])})
     if tool := fields.get("tool"):
-        return StoredRevision(replace(revision, tool=Tool(DeployerType(tool["type"]), tool["namespace"])))
+        return StoredRevision(replace(revision, tool=Tool(**tool | {"type": DeployerType(tool["type"])})))
     chart = PulledChart(row["chart"], Path("chart.tgz"), row["chart"])
     timeout = timedelta(minutes=5)
     job = HelmJob(row["namespace"], revision.helm_release, chart, row["values"], timeout, row["labels"])

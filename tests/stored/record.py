@@ -41,12 +41,16 @@ ANONYMIZED, ACCEPT, REVERT = (
     ("Anonymised", "takesOver", "putBack") if IS_FORMAT_1 else ("Anonymized", "acceptDrift", "revertDrift")
 )
 HAS_FORMAT_3 = "ChangeSystem" in first("api.kinds:BY_NAME")
+HAS_FORMAT_4 = "delete_data" in first("api.release:ReleaseSpec").model_fields
 INTERRUPTED = object()
 """What a situation returns if the operator must not work any more."""
 
 if HAS_FORMAT_3:
     from tests.workflow import test_canaries, test_deployers, test_metrics, tickets
     from tests.workflow.world import UAT
+if HAS_FORMAT_4:
+    # The file beside this one: the package tests is that of the released commit.
+    import since_format_4
 
 
 async def data_classes(fake):
@@ -268,6 +272,35 @@ async def record(make, world=FakeWorld):
     }
 
 
+async def record_with_surroundings(make, world):
+    """Also what the charts render, and what registries, other clusters, and the archive have."""
+    fake, rendered = world(), {}
+    cluster, render = fake.cluster, fake.helm.render
+
+    async def render_and_keep(job):
+        result = await render(job)
+        rendered[f"{job.helm_release} {job.values['greeting']}"] = result.objects
+        return result
+
+    fake.helm.render = render_and_keep
+    recorded = await record(make, lambda: fake)
+    if hasattr(fake, "tools"):
+        recorded["tools"]["own"] = {namespace: list(own.values()) for namespace, own in fake.tools.own.items()}
+        recorded["tools"]["destinations"] = getattr(fake.tools, "destinations", {})
+    archived = fake.archive.contents if hasattr(fake, "archive") else {}
+    signed = fake.artifact_signatures._documents
+    recorded["surroundings"] = {
+        "rendered": rendered,
+        "signatures": [[place, document.decode()] for place, documents in signed.items() for document in documents],
+        "clusters": list(fake.clusters.clusters),
+        "configs": [[*key, content.decode()] for key, content in cluster.configs.items()],
+        "annotations": cluster.annotations,
+        "settings": {name: sorted(namespace.settings) for name, namespace in cluster.namespaces.items()},
+        "archive": {name: base64.b64encode(content).decode() for name, content in archived.items()},
+    }
+    return recorded
+
+
 def _namespace(namespace):
     session = getattr(namespace, "glass", None) or getattr(namespace, "break_glass", None)
     return {"name": namespace.name, "labels": namespace.labels, "breakGlass": session and dataclasses.asdict(session)}
@@ -319,6 +352,8 @@ async def main():
     recorded = {name: await record(make) for name, make in situations.items()}
     for make, world in since_format_3().items() if HAS_FORMAT_3 else ():
         recorded[make.__name__.replace("_", " ")] = await record(make, world)
+    for make, world in since_format_4.WORLDS.items() if HAS_FORMAT_4 else ():
+        recorded[make.__name__.replace("_", " ")] = await record_with_surroundings(make, world)
     return recorded
 
 

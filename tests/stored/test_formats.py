@@ -12,8 +12,9 @@ import pytest
 from lockflight.api import legacy
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.kinds import BY_NAME
+from lockflight.cli.audit import pack
 from lockflight.policy.audit.archive import read_record, record_line
-from lockflight.policy.audit.chain import hash_of
+from lockflight.policy.audit.chain import hash_of, verify_records
 from lockflight.policy.terms import plan
 from lockflight.workflow.audit.archive import Archiver, Retention
 from lockflight.workflow.audit.trail import AuditTrail
@@ -32,6 +33,7 @@ from tests.workflow.world import ROOT, FakeWorld
 RUNNING = [each for each in EVERYTHING if not each.name.startswith(("Cluster", "Notifier", "canary paused"))]
 RICH = [each for each in EVERYTHING if each.name[0].islower() or each.name.endswith(("cancelled", "canceled", "back"))]
 SINCE_FORMAT_3 = FORMATS[FORMATS.index("format-3") :]
+SINCE_FORMAT_4 = FORMATS[FORMATS.index("format-4") :]
 
 
 def _leaves(value: Any, path: str = "") -> Iterator[tuple[str, Any]]:
@@ -130,12 +132,13 @@ async def test_an_upgrade_deploys_nothing_and_records_nothing_again(stored: Stor
 
 
 @pytest.mark.parametrize("stored", RICH, ids=str)
-def test_packs_checkpoints_and_reports_open(stored: Stored, tmp_path: Path) -> None:
+def test_packs_checkpoints_and_reports_open(stored: Stored, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, text in {**stored["pack"], "../key.pem": stored["key"], "../checkpoint": stored["checkpoint"]}.items():
         path = tmp_path / "pack" / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(base64.b64decode(text) if name.endswith(".sig") else text.encode())
     world, key = stored.world(), ("--key", str(tmp_path / "key.pem"))
+    monkeypatch.setattr(pack, "_registries", lambda *_, **__: world.artifact_signatures)
     api = _api(world, stored)
     assert _run(world, api, "audit", "verify-pack", str(tmp_path / "pack"), *key)["signed"] is True
     _run(world, api, "audit", "verify", "--checkpoint", str(tmp_path / "checkpoint"), *key)
@@ -269,9 +272,9 @@ def test_the_fixtures_have_every_kind() -> None:
     assert {obj["kind"] for each in EVERYTHING for obj in each["objects"]} == set(BY_NAME)
 
 
-@pytest.mark.parametrize("format_", SINCE_FORMAT_3)
-async def test_an_approval_from_a_ticket_is_used(format_: str) -> None:
-    world = await _upgraded(Stored(format_, "ticket approved"))
+@pytest.mark.parametrize("stored", [each for each in EVERYTHING if each.name.startswith("ticket approved")], ids=str)
+async def test_an_approval_from_a_ticket_is_used(stored: Stored) -> None:
+    world = await _upgraded(stored)
     connector = Connector(world)
     await connector.report()
     # The operator asked for this reading before the upgrade, which is too long ago. It asks again.
@@ -325,3 +328,96 @@ async def test_a_paused_canary_can_be_resumed(format_: str) -> None:
         assert (await world.phase(canary.promotion), world.helm.calls) == ("Succeeded", [])
     finally:
         await world.kill()
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+@pytest.mark.parametrize(
+    "name", ["reviewed and signed", "review waived", "finding waived", "deletion of data approved"]
+)
+async def test_an_approved_release_needs_no_new_evidence_or_waiver(format_: str, name: str) -> None:
+    world = await _upgraded(Stored(format_, name))
+    assert await world.phase("payments-1.1.0-production") == "OnHold"
+    await world.delete("FreezeWindow", "stop")
+    await world.settle()
+    assert await world.phase("payments-1.1.0-production") == "Succeeded"
+    assert not list(verify_records(world.stack, world.records()))
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+@pytest.mark.parametrize(
+    ("name", "version", "reason"),
+    [
+        ("finding blocks", "1.0.0", "FindingsNotWaived"),
+        ("finding waived", "1.1.0", "FindingsNotWaived"),
+        ("failed release created again", "1.0.0", "EvidenceFailed"),
+    ],
+)
+async def test_failures_last_and_waivers_end(format_: str, name: str, version: str, reason: str) -> None:
+    world = await _upgraded(Stored(format_, name))
+    await world.advance(days=3)
+    assert (await world.gate(f"payments-{version}-production", "Evidence"), world.helm.calls) == (reason, [])
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+async def test_a_condition_is_enforced_until_it_is_confirmed(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "condition unmet"))
+    assert await world.gate("payments-1.0.0-production", "ChangeControl") == "ConditionUnmet"
+    await world.approve("chg", "bob", confirms=[0])
+    await world.settle()
+    assert await world.phase("payments-1.0.0-production") == "Succeeded"
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+async def test_a_recorded_rejection_still_rules_out_a_standard_change(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "rejected change deleted"))
+    await world.change("std", "payments-1.0.1", "HelmRollback", type="Standard", standardChangeRef={"name": "patch"})
+    promotion = await world.promote("payments-1.0.1", "production", changeRequestRef={"name": "std"})
+    await world.settle()
+    assert (await world.gate(promotion, "StandardPattern"), world.helm.calls) == ("PatternExceeded", [])
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+async def test_the_history_of_a_change_keeps_the_reason_of_a_rollback(format_: str) -> None:
+    world = await _upgraded(Stored(format_, "backed out and proposed again"))
+    events = (await world.status("ChangeRequest", "again"))["history"]["events"]
+    assert ("RolledBack", "it is slow") in [(each["type"], each.get("comment")) for each in events]
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+def test_the_custody_of_a_commit_is_traced(format_: str) -> None:
+    stored = Stored(format_, "reviewed and signed")
+    world = stored.world()
+    (deployment,) = _run(world, _api(world, stored), "audit", "custody", "2026-Q4")["deployments"]
+    assert [commit["review"] for commit in deployment["commits"]] == ["Reviewed"]
+    assert (deployment["approvers"], len(deployment["artifacts"])) == (["alice (cab)"], 2)
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+@pytest.mark.parametrize(("name", "hooks"), [("hooks with argo cd", ["pre-rollback undo"]), ("central argo cd", [])])
+async def test_argo_cd_goes_back_with_hooks_and_in_other_clusters(format_: str, name: str, hooks: list[str]) -> None:
+    world: Any = await _upgraded(Stored(format_, name))
+    assert "pin" not in world.faults.calls
+    await world.promote("payments-1.0.0", "integration", name="back", action="Rollback")
+    await world.advance(seconds=10)
+    assert (await world.phase("back"), world.tools.hooks) == ("Succeeded", hooks)
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+@pytest.mark.parametrize(("error_rate", "follows"), [(0, True), (0.9, False)])
+async def test_the_next_cluster_follows_only_a_healthy_one(format_: str, error_rate: float, follows: bool) -> None:
+    world: Any = await _upgraded(Stored(format_, "metrics between clusters"))
+    world.prometheus.report(error_rate)
+    await world.minutes(5)
+    await world.advance(hours=2)
+    assert bool(world.helm.deployed("us/payments-production", "payments-app")) == follows
+
+
+@pytest.mark.parametrize("format_", SINCE_FORMAT_4)
+async def test_a_backup_is_restored_with_its_unused_approval(format_: str) -> None:
+    lost: Any = Stored(format_, "backed up").world()
+    hub = await lost.lose(archived=False)
+    await hub.restore()
+    await hub.resume()
+    promotion = await hub.promote("payments-1.1.0", "production")
+    await hub.settle()
+    assert (await hub.phase(promotion), await hub.findings()) == ("Succeeded", [])

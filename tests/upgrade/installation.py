@@ -122,6 +122,11 @@ class Installation:
         path, env = str(self.source / "charts" / chart), self.clusters[cluster].env_for("admin")
         run("helm", "install", release, path, *options, env=env, stdin=json.dumps(values))
 
+    def default_manifest(self) -> str:
+        """What the released chart of the operator installs without any values."""
+        chart = str(self.source / "charts/lockflight")
+        return run("helm", "template", "lockflight", chart, "-n", NAMESPACE, env=self.hub.env_for("admin")).stdout
+
     def image_digest(self) -> str:
         pod = self.api().get("deployment", "lockflight", NAMESPACE)["spec"]["template"]["spec"]
         return str(pod["containers"][0]["image"].partition("@")[2])

@@ -10,9 +10,11 @@ from time import monotonic
 
 from lockflight.devcluster.operator import NAMESPACE
 from tests.commands import run_lockflight
+from tests.documents import parsed
 from tests.upgrade import history, scripts
 from tests.upgrade.installation import HUB, NEW_DIGEST, OLD_DIGEST, TARGET, Installation
 from tests.upgrade.procedure import assert_success, attempt, commands, follow
+from tests.upgrade.releases import VERSIONS
 from tests.upgrade.stored import BUSY, Stored, comparisons
 from tests.waiting import eventually
 
@@ -108,6 +110,8 @@ class Journey:
         with self.checks.that("an upgrade that keeps the old image is refused"):
             refusal = attempt(site, upgrade, DIGEST=OLD_DIGEST).stderr
             assert "would keep the image" in refusal, refusal
+        if site.commit in VERSIONS:
+            self._try_default_tag(upgrade)
         with self.checks.that("an upgrade that was killed can be run again"):
             self._leave_unfinished_upgrade()
             refusal = attempt(site, upgrade).stderr
@@ -119,6 +123,15 @@ class Journey:
         follow(site, upgrade)
         self.checks.record("the new image is deployed", [] if site.image_digest() == NEW_DIGEST else ["it is not"])
         site.start_operator()
+
+    def _try_default_tag(self, upgrade: str) -> None:
+        """In a dry run, because the journey goes on with digests."""
+        with self.checks.that("an upgrade with the default tag changes the image"):
+            done = attempt(self.site, f"{upgrade} --dry-run=server -o json", DIGEST="")
+            assert_success(done)
+            old, new = _operator_tag(self.site.default_manifest()), _operator_tag(json.loads(done.stdout)["manifest"])
+            assert old == VERSIONS[self.site.commit], f"the released tag is {old}: correct tests/upgrade/releases.py"
+            assert new != old, f"the tag stays {old}: raise the version as CONTRIBUTING.md says"
 
     def _leave_unfinished_upgrade(self) -> None:
         """Store the record that Helm writes before it applies anything."""
@@ -220,3 +233,10 @@ class Journey:
         assert_success(done)
         assert "cannot be read" not in done.stderr, done.stderr
         return done.stdout
+
+
+def _operator_tag(manifest: str) -> str:
+    objects = {(obj["kind"], obj["metadata"]["name"]): obj for obj in parsed(manifest)}
+    image: str = objects["Deployment", "lockflight"]["spec"]["template"]["spec"]["containers"][0]["image"]
+    assert "@" not in image, f"{image} still has a digest"
+    return image.rpartition(":")[2]
