@@ -1,5 +1,6 @@
 """Shared by all kinds: the base model, scalar types with their schema, metadata and references."""
 
+import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
@@ -71,6 +72,10 @@ LABEL = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
 
 _UNITS = {"w": 604800, "d": 86400, "h": 3600, "m": 60, "s": 1}
 _DURATION = r"^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$"
+_MAX_COUNT: Final = 9999
+"""The highest number before w or d."""
+LONGEST_DURATION: Final = timedelta(weeks=4 * _MAX_COUNT + 999)
+"""The most that the 24 characters of a duration can say, about 785 years."""
 _INSTANT = (
     r"^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$"
 )
@@ -153,7 +158,7 @@ def parse_duration(text: str) -> timedelta:
 
 
 def format_duration(value: timedelta) -> str:
-    """The shortest text that ``parse_duration`` converts back to the same whole seconds; never negative."""
+    """The shortest text for these whole seconds; never negative. For a field, use ``duration_field``."""
     seconds = max(0, int(value.total_seconds()))
     parts: list[str] = []
     for unit, size in (("d", 86400), ("h", 3600), ("m", 60), ("s", 1)):
@@ -161,6 +166,15 @@ def format_duration(value: timedelta) -> str:
         if count:
             parts.append(f"{count}{unit}")
     return "".join(parts) or "0s"
+
+
+def duration_field(value: timedelta) -> str:
+    """Text that a ``Duration`` accepts. From 10,000 days, it is rounded up to weeks, at most to the longest one."""
+    if value.days <= _MAX_COUNT:
+        return format_duration(value)
+    weeks = math.ceil(min(value, LONGEST_DURATION) / timedelta(weeks=1))
+    full, rest = divmod(weeks, _MAX_COUNT)
+    return f"{_MAX_COUNT}w" * full + (f"{rest}w" if rest else "")
 
 
 def listed(names: Sequence[str], width: int = 44) -> str:
@@ -245,14 +259,14 @@ Label = Annotated[str, Field(pattern=LABEL, min_length=1, max_length=40)]
 Text = Annotated[str, Field(pattern=r"\S", max_length=1024)]
 """A sentence or two for people."""
 
-Semver = Annotated[
-    str,
-    Field(
-        pattern=r"^(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$",
-        max_length=63,
-    ),
-]
-"""A version according to Semantic Versioning 2.0.0."""
+RELEASE_VERSION: Final = (
+    r"^(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)"
+    r"(-[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?(\+[0-9A-Za-z-]+(\.[0-9A-Za-z-]+)*)?$"
+)
+"""Semantic Versioning 2.0.0, except that a number in a pre-release may begin with 0, as a commit's hash can."""
+
+Semver = Annotated[str, Field(pattern=RELEASE_VERSION, max_length=63)]
+"""The version of a release."""
 
 
 def _not_too_deep(value: dict[str, Any]) -> dict[str, Any]:

@@ -20,12 +20,12 @@ from lockflight.cli.adoption.helm_record import read_record
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import CliError, Command, ForbiddenError
 from lockflight.cli.manifests.programs import Registry
-from lockflight.cli.options import ROOT, root_option
+from lockflight.cli.options import ROOT, release_version, root_option
 from lockflight.cli.stack import group_prefix_option
 from lockflight.cli.stack_deployers import deployer_options, plain_http_option
 from lockflight.cli.stack_values import LabelType
 from lockflight.policy.terms.plan import PROMOTION_LABEL
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import parse_chart_version, version_order
 
 _PLACEHOLDER: Final = "oci://registry.example/charts"
 _SEMVER: Final = re.compile(r"^v?([0-9]+\.[0-9]+\.[0-9]+)$")
@@ -48,7 +48,11 @@ class HelmRelease:
 @click.option("--env", "environment", required=True, metavar="NAME", help="Name of the new environment.")
 @click.option("--tier", type=click.Choice([t.value for t in Tier]), required=True, help="Its tier.")
 @click.option("--application", help="Name of the application that the Helm releases form. [default: the stack's name]")
-@click.option("--version", help="Version of the release. [default: the charts' highest appVersion; 0.0.N with --from]")
+@click.option(
+    "--version",
+    callback=release_version,
+    help="Version of the release. [default: the charts' highest appVersion; 0.0.N with --from]",
+)
 @click.option("--charts", metavar="oci://…", help="OCI registry and path of the charts.")
 @click.option("--repo", metavar="URL", help="Chart repository, if the charts are not in an OCI registry.")
 @click.option("--only", metavar="HELM_RELEASE", multiple=True, help="Adopt only this Helm release; repeat, in order.")
@@ -196,7 +200,7 @@ def _read(secret: Mapping[str, Any]) -> HelmRelease:
 def _version(helm_releases: Sequence[HelmRelease]) -> str:
     """The highest appVersion of the charts, else the highest chart version."""
     for texts in ([f.app_version for f in helm_releases], [f.chart_version for f in helm_releases]):
-        versions = [match[1] for text in texts if (match := _SEMVER.match(text))]
+        versions = [str(parse_chart_version(text)) for text in texts if _SEMVER.fullmatch(text)]
         if versions:
             return max(versions, key=version_order)
     msg = "no chart has a semantic version or appVersion: give --version"

@@ -18,7 +18,7 @@ from lockflight.cli.client import Manifest
 from lockflight.cli.commands import Group, NotFoundError, TimedOutError
 from lockflight.cli.manifests.components import build_components, manifests_options, registry_for
 from lockflight.cli.objects import first_problem, get, parse, wait_for
-from lockflight.cli.options import DURATION, application_argument, environment_option, release_argument
+from lockflight.cli.options import DURATION, application_argument, environment_option, release_argument, release_version
 from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.release import ensure_release, read_surroundings, source
 from lockflight.cli.releasespec import Origin, build, components, with_release_names
@@ -85,7 +85,7 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
 @emergency.command()
 @release_argument
 @click.option("--application", help="To create RELEASE: its application.")
-@click.option("--version", help="To create RELEASE: its semantic version.")
+@click.option("--version", callback=release_version, help="To create RELEASE: its semantic version.")
 @click.option("--chart", metavar="REF", help="To create RELEASE: oci://HOST/PATH[:VERSION][@DIGEST].")
 @click.option(
     "--component",

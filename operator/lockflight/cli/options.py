@@ -14,6 +14,7 @@ from lockflight.api.kinds import CHANGE_REQUEST, ENVIRONMENT, PROMOTION, RELEASE
 from lockflight.cli.app import ROOT_VARIABLE, App
 from lockflight.operations.discovery import DEFAULT_ROOT
 from lockflight.policy.calendar.times import YEARS
+from lockflight.policy.terms.versions import is_version
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -195,5 +196,11 @@ class DurationType(click.ParamType[timedelta]):
 
 
 DURATION = DurationType()
+
+
+def release_version(_context: click.Context, _option: click.Parameter, text: str | None) -> str | None:
+    """The callback of each option that takes a release's version. It drops the v of a Git tag such as v1.2.0."""
+    return text[1:] if text and text.startswith("v") and is_version(text[1:]) else text
+
 
 timeout_option = click.option("--timeout", type=DURATION, default="30m", show_default=True, help="How long to wait.")

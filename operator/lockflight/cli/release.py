@@ -23,7 +23,7 @@ from lockflight.cli.from_git import Surroundings, read_scope, read_source
 from lockflight.cli.manifests.components import build_components, manifests_options, registry_for
 from lockflight.cli.objects import create as make
 from lockflight.cli.objects import first_problem, get, list_all, missing_operator, wait_for
-from lockflight.cli.options import timeout_option
+from lockflight.cli.options import release_version, timeout_option
 from lockflight.cli.promote import describe_result
 from lockflight.cli.releasespec import (
     Origin,
@@ -52,7 +52,7 @@ def release() -> None:
 
 @release.command(cls=ReportsCommand)
 @click.option("--application", required=True, help="Name of the application.")
-@click.option("--version", required=True, help="Semantic version.")
+@click.option("--version", callback=release_version, required=True, help="Semantic version.")
 @click.option(
     "--based-on",
     metavar="RELEASE",

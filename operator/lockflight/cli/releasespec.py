@@ -38,6 +38,8 @@ from lockflight.policy.terms.versions import is_same_chart_version
 MANIFESTS = "manifests"
 """Stands in ``--component`` in the place of a chart."""
 MAX_BYTES = 1024 * 1024
+_TAG_PREFIX = re.compile(r"(?<![^ <>=])v(?=[0-9])")
+"""The v at the start of a version in a range, as in >=v1.2.0."""
 _OCI = re.compile(
     r"(?P<oci>oci://[^@\s]+?)(?::(?P<tag>[A-Za-z0-9_][A-Za-z0-9._-]{0,127}))?(?:@(?P<digest>sha256:[0-9a-f]{64}))?"
 )
@@ -214,9 +216,8 @@ def check_environment_values(spec: ReleaseSpec) -> None:
 
 def requirements(given: Sequence[str]) -> tuple[Requirement, ...]:
     """``requires`` of the spec from APPLICATION=RANGE. Raises click.UsageError and pydantic.ValidationError."""
-    return tuple(
-        Requirement(application=name, version=version) for name, version in (pair(text, "--requires") for text in given)
-    )
+    pairs = (pair(text, "--requires") for text in given)
+    return tuple(Requirement(application=name, version=_TAG_PREFIX.sub("", bounds)) for name, bounds in pairs)
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,8 @@ from typing import Any
 
 import pytest
 
+from lockflight.cli.adopt import adopt
+from lockflight.cli.emergency import deploy
 from lockflight.cli.releasespec import differences
 from tests.unit.cli.fakes import DIGEST, NOW, OTHER, STACK, Clock, FakeApi, data, promotion, release, run
 
@@ -352,3 +354,15 @@ def test_requirements_have_an_application_and_a_range() -> None:
     run(api, *CREATE, *CHART, "--requires", "ledger=>=1.2 <2")
     assert _spec(api)["requires"] == [{"application": "ledger", "version": ">=1.2 <2"}]
     assert run(api, *CREATE, *CHART, "--requires", "ledger=latest").exit_code == 2
+
+
+def test_the_v_of_a_git_tag_is_dropped() -> None:
+    api = FakeApi()
+    run(api, *CREATE[:-1], "v2.4.0", *CHART, "--requires", "ledger=>=v1.2.0-v1 <v2")
+    assert (_spec(api)["version"], _spec(api)["requires"][0]["version"]) == ("2.4.0", ">=1.2.0-v1 <2")
+
+
+@pytest.mark.parametrize("command", [adopt, deploy])
+def test_the_other_commands_that_create_a_release_drop_the_v(command) -> None:
+    context = command.make_context(command.name, ["--version", "v1.2.0"], resilient_parsing=True)
+    assert context.params["version"] == "1.2.0"

@@ -20,6 +20,7 @@ from typing import Any, Final
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.values import OVERLAYS_KEY
 from lockflight.policy.plans.values_file import write_values_file
+from lockflight.policy.terms.versions import as_chart_version
 
 Objects = Sequence[Mapping[str, Any]]
 
@@ -57,7 +58,7 @@ def generate_chart(name: str, version: str, overlays: Mapping[str, Objects]) -> 
     """The chart for the objects of each environment, or for those under ALL_ENVIRONMENTS."""
     files = dict(_files(overlays))
     content_hash = hashlib.sha256(_tar(name, files)).hexdigest()[:12]
-    version = f"{version}{'.' if '+' in version else '+'}{content_hash}"
+    version = f"{as_chart_version(version)}{'.' if '+' in version else '+'}{content_hash}"
     dependencies = [
         _metadata(_subchart(environment)) | ({"condition": f"{OVERLAYS_KEY}.{environment}"} if environment else {})
         for environment in sorted(overlays)

@@ -25,7 +25,7 @@ from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.git_links import comparison_url, is_same_repository
 from lockflight.policy.terms.persons import BUILT_IN, fold
 from lockflight.policy.terms.plan import HelmStatus, Plan, Revision
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import is_version, version_order
 
 _MAX_RUNNING: Final = 32
 
@@ -35,7 +35,7 @@ def running_versions(*targets: Iterable[Revision]) -> tuple[str, ...]:
     versions: set[str] = set()
     for revisions in targets:
         deployed = {r.version.replace("_", "+") for r in revisions if r.status is HelmStatus.DEPLOYED}
-        known = set(filter(_is_version, deployed))
+        known = set(filter(is_version, deployed))
         if not known:
             return ()
         versions |= known
@@ -251,14 +251,6 @@ def _comparisons(release: Release, releases: Iterable[Release], running: Collect
 def _order(version: str) -> tuple[object, ...]:
     """Also orders versions that differ only in their build metadata."""
     return *version_order(version), version
-
-
-def _is_version(text: str) -> bool:
-    try:
-        version_order(text)
-    except ValueError:
-        return False
-    return True
 
 
 # In words

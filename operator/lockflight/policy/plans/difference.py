@@ -19,7 +19,7 @@ from lockflight.policy.plans.whole_difference import MAX_EXCERPT, WholeChange, s
 from lockflight.policy.terms.digests import child_path, shorten_path
 from lockflight.policy.terms.placement import qualified_name
 from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, Revision
-from lockflight.policy.terms.versions import is_same_chart_version, parse_chart_version, parse_version
+from lockflight.policy.terms.versions import is_same_chart_version, is_version, parse_chart_version, parse_version
 
 _NONE: Final = "nothing"
 
@@ -283,7 +283,7 @@ def _host_access(old: Mapping[str, Footprint], new: Mapping[str, Footprint]) -> 
 def running_version(revisions: Iterable[Revision]) -> str:
     """The highest deployed version; empty if Lockflight deployed nothing or the label is invalid."""
     labels = {r.version.replace("_", "+") for r in revisions if r.status is HelmStatus.DEPLOYED and r.version}
-    versions = [parse_version(label) for label in labels if semver.Version.is_valid(label)]
+    versions = [parse_version(label) for label in labels if is_version(label)]
     return str(max(versions)) if versions else ""
 
 

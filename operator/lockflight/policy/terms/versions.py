@@ -6,15 +6,24 @@ from typing import Final
 
 import semver
 
+from lockflight.api.common import RELEASE_VERSION
 from lockflight.api.release import CHART_VERSION
 
 _CONFIG: Final = re.compile(r"\+cfg\.([1-9][0-9]*)$")
 
 
+def is_version(text: str) -> bool:
+    """Whether it has the form of a release's version."""
+    return re.fullmatch(RELEASE_VERSION, text) is not None
+
+
 @lru_cache(maxsize=16_384)
 def parse_version(version: str) -> semver.Version:
-    """Parse a semantic version, with a cache. Raises ValueError if it is invalid."""
-    return semver.Version.parse(version)
+    """Parse a release's version, with a cache. rc.01 ranks like rc.1. Raises ValueError if the CRD would refuse it."""
+    if not is_version(version):
+        msg = f"{version!r} is not a semantic version: write one such as 2.4.0 or 2.4.0-rc.1"
+        raise ValueError(msg)
+    return parse_chart_version(version)
 
 
 def parse_chart_version(version: str) -> semver.Version:
@@ -25,6 +34,14 @@ def parse_chart_version(version: str) -> semver.Version:
         raise ValueError(msg)
     major, minor, patch = (int((part or "0").lstrip(".")) for part in match.group(1, 2, 3))
     return semver.Version(major, minor, patch, match[4] and match[4][1:], match[6] and match[6][1:])
+
+
+def as_chart_version(version: str) -> str:
+    """A release's version as Helm accepts it for a chart: no number of its pre-release begins with 0."""
+    ranked, plus, build = version.partition("+")
+    numbers, dash, prerelease = ranked.partition("-")
+    parts = (str(int(part)) if part.isdecimal() else part for part in prerelease.split("."))
+    return f"{numbers}{dash}{'.'.join(parts)}{plus}{build}"
 
 
 def is_same_chart_version(one: str, other: str) -> bool:
