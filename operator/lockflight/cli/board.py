@@ -26,6 +26,7 @@ from lockflight.cli.options import root_option
 from lockflight.insight.views.board import Stack, archive_problems, by_name, stacks
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.terms.commands import create_release_command
+from lockflight.policy.terms.internal_errors import internal_error_of
 
 _SIGNS = {"→": "is being promoted", "?": "is deployed, but its promotion is still open"}
 _CLUSTER_HEADERS = ("cluster", "stack", "environment", "application", "release")
@@ -99,9 +100,10 @@ def show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool =
     contents = _read_board(app, namespace)
     environments = contents.environments
     listed = stacks(environments, contents.releases, contents.promotions)
-    unreadable = _unreadable(app, contents.namespaces, root, contents.objects)
+    objects = [*contents.objects, *_changes_and_rules(app, contents.namespaces, root)]
+    unreadable = _unreadable(app, objects)
     is_one_stack = namespace is not None and contents.namespaces == [namespace]
-    for message in archive_problems(environments):
+    for message in (*archive_problems(environments), *filter(None, map(internal_error_of, objects))):
         output.note(f"warning: {output.one_line(message)}")
     if app.output == "csv":
         output.show_csv(output.table(_CLUSTER_HEADERS, _cluster_rows(listed)))
@@ -135,8 +137,9 @@ def _advise_on_empty_board(app: App, namespace: str | None) -> str:
     return "no environments in this namespace: choose a stack with -n or -A, or create one: lockflight stack init NAME"
 
 
-def _unreadable(app: App, namespaces: Sequence[str | None], root: str, objects: list[Living]) -> list[tuple[str, ...]]:
-    """What this program or the operator cannot read in the stacks, or among the rules for all stacks."""
+def _changes_and_rules(app: App, namespaces: Sequence[str | None], root: str) -> list[Living]:
+    """Those of the stacks, and the rules for all stacks, as far as the caller may read them."""
+    objects: list[Living] = []
     places: list[tuple[Any, str | None]] = [
         *product((ChangeRequest, FreezeWindow, ReleaseCalendar, StandardChange), namespaces)
     ]
@@ -145,6 +148,11 @@ def _unreadable(app: App, namespaces: Sequence[str | None], root: str, objects: 
     for model, place in places:
         with suppress(ForbiddenError):
             objects += list_all(app, model, place)
+    return objects
+
+
+def _unreadable(app: App, objects: Sequence[Living]) -> list[tuple[str, ...]]:
+    """What this program or the operator cannot read."""
     rows = dict(app.unreadable)
     for obj in objects:
         meta = obj.metadata

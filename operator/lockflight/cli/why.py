@@ -8,6 +8,7 @@ import click
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
+from lockflight.api.kinds import Living
 from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.cli import output
@@ -21,6 +22,7 @@ from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
 from lockflight.operations.reading import read_fates, readable_objects, zone_of_stack
 from lockflight.policy.environments.fates import Fates
+from lockflight.policy.terms.internal_errors import internal_error_of
 
 if TYPE_CHECKING:
     from lockflight.policy.promotion.dead_ends import DeadEnd
@@ -57,14 +59,29 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
         if any(release.metadata.name == name for release in list_all(app, Release, app.namespace)):
             _explain_release(app, name, root, everything=everything)
             return
-        if any(change.metadata.name == name for change in readable_objects(app, ChangeRequest, app.namespace)):
+        changes = readable_objects(app, ChangeRequest, app.namespace)
+        if change := next((each for each in changes if each.metadata.name == name), None):
             msg = f"{name} is a change: to see who still has to approve it, run {app.command(f'diff {name}')}"
-            raise NotFoundError(msg) from error
+            raise NotFoundError(internal_error_of(change) or msg) from error
         raise
+    errors = _internal_errors(app, current.spec.release_ref.name, [current])
     if app.as_data:
-        output.show_data(app, _dump(current, read_fates(app)))
+        output.show_data(app, _dump(current, read_fates(app)) | ({"internalErrors": errors} if errors else {}))
     else:
         _explain(app, current, root, everything=everything)
+        _show_section("Internal errors", errors)
+
+
+def _internal_errors(app: App, release: str, promotions: Sequence[Promotion]) -> list[str]:
+    """What the operator fails to reconcile: the release, its changes, the promotions, or their environments."""
+    objects: list[Living | None] = [*promotions, *(_environment_of(app, each) for each in promotions)]
+    with suppress(NotFoundError, ForbiddenError):
+        objects.append(get(app, Release, release))
+    with suppress(ForbiddenError):
+        named = {promotion_view.change_of(each) for each in promotions}
+        changes = list_all(app, ChangeRequest, app.namespace)
+        objects += (each for each in changes if each.spec.release == release or each.metadata.name in named)
+    return list(dict.fromkeys(error for each in objects if each is not None and (error := internal_error_of(each))))
 
 
 def _explain_release(app: App, release: str, root: str, *, everything: bool) -> None:
@@ -72,12 +89,13 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     promotions.sort(key=lambda p: (str(p.metadata.creation_timestamp), str(p.status.finished_at)))
     open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
     shown = open_promotions or promotions[-1:]
-    ends = _dead_ends(app, release, root)
+    ends, errors = _dead_ends(app, release, root), _internal_errors(app, release, shown)
     if app.as_data:
         stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
         fates = read_fates(app)
         items = [_dump(each, fates) for each in shown]
-        output.show_data(app, {"release": release, "items": items} | ({"stops": stops} if stops else {}))
+        problems = {name: found for name, found in (("stops", stops), ("internalErrors", errors)) if found}
+        output.show_data(app, {"release": release, "items": items, **problems})
         return
     for index, each in enumerate(shown):
         if index:
@@ -85,6 +103,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         _explain(app, each, root, everything=everything)
     explained = {each.spec.environment_ref.name for each in shown}
     _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
+    _show_section("Internal errors", errors)
     if not open_promotions:
         command = app.command(f"plan {release} --env ENVIRONMENT")
         output.note(f"{release} has no open promotion; to see what an environment needs: {command}")

@@ -25,6 +25,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.analysis.watch import is_monitored
 from lockflight.policy.records import prune_guard, rollback_releases
+from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.ports.errors import ConflictError, GoneError, PortError
 from lockflight.work_queue import WorkQueue
 from lockflight.workflow import change_system, cluster, environment, release, rules
@@ -39,7 +40,7 @@ from lockflight.workflow.promotion import reconcile as promotion_reconcile
 from lockflight.workflow.promotion.metrics import is_measuring
 from lockflight.workflow.promotion.monitor import soaking_promotions
 from lockflight.workflow.promotion.reconcile import interrupt
-from lockflight.workflow.runtime import unreadable
+from lockflight.workflow.runtime import internal_errors, unreadable
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import NAMESPACE, Index, Key, key_of
 from lockflight.workflow.runtime.store import Store, is_open
@@ -203,8 +204,13 @@ def unfinished(deps: Deps) -> Iterator[AnyObject]:
     """The objects whose status can still change."""
     for kind in KINDS:
         for obj in deps.store.list(kind.model):
-            if not _finished(obj) or (not isinstance(obj, AuditRecord) and unreadable.is_marked(obj)):
+            if not _finished(obj) or _is_marked(obj):
                 yield obj
+
+
+def _is_marked(obj: AnyObject) -> bool:
+    """Whether its status has a mark that only another reconciliation removes."""
+    return not isinstance(obj, AuditRecord) and (unreadable.is_marked(obj) or internal_error_of(obj) is not None)
 
 
 def _finished(obj: AnyObject) -> bool:
@@ -291,7 +297,8 @@ log = structlog.get_logger()
 async def reconcile(deps: Deps, key: Key) -> datetime | None:
     """Reconcile one object; returns when to reconcile it again.
 
-    Errors of the cluster are logged and retried later. Any other exception is a bug.
+    Errors of the cluster are logged and retried later. Any other exception is a bug: it is shown in the object's
+    status, and raised for the queue to log and retry.
     """
     with structlog.contextvars.bound_contextvars(key=str(key)):
         obj = deps.store.find(key)
@@ -315,6 +322,7 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
                 next_check = await _reconcile_object(deps, obj)
             await trail.seal_rule(deps, obj)
             await _guard_from_pruning(deps, key)
+            await internal_errors.unmark(deps, key)
             return next_check
         except ConflictError:
             # The object was modified concurrently: try again soon, with some jitter.
@@ -326,6 +334,9 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
         except PortError as problem:
             log.warning("reconciliation failed and will be retried", key=str(key), problem=str(problem))
             return deps.clock.now() + deps.options.plan_retry
+        except Exception as error:
+            await internal_errors.mark(deps, key, error)
+            raise
         finally:
             deps.metrics.observe(
                 "reconcile_duration_seconds", (deps.clock.now() - started).total_seconds(), kind=key.kind

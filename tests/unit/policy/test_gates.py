@@ -66,7 +66,8 @@ def test_a_gate_that_raises_an_exception_is_closed(monkeypatch: pytest.MonkeyPat
     rows = {row.gate: row.verdict for row in evaluate_all(world(), NOW)}
 
     assert (rows[reasons.SOAK].outcome, rows[reasons.SOAK].reason) == (Outcome.WAITING, reasons.CANNOT_EVALUATE)
-    assert "a defect" in rows[reasons.SOAK].message
+    assert "RuntimeError in lockflight.policy.gates:" in rows[reasons.SOAK].message
+    assert "a defect" not in rows[reasons.SOAK].message
     assert rows[reasons.ORDER].open
 
 

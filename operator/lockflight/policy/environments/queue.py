@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import format_duration, parse_duration
+from lockflight.api.common import LONGEST_DURATION, format_duration, parse_duration
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.rules import verification_time
@@ -13,6 +13,7 @@ from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.plan import HelmStatus, Plan, short_digest
 from lockflight.policy.terms.versions import version_order
 
@@ -122,15 +123,15 @@ def gates_seen_by_peers(promotion: Promotion) -> tuple[bool, bool]:
 
 
 def _may_run(peer: Promotion) -> bool:
-    """Whether gate Order is open and no gate has denied it."""
+    """Whether gate Order is open and no gate has denied it. After an internal error, its gates are out of date."""
     rows = {gate.name: gate.outcome for gate in peer.status.gates}
-    return rows.get(reasons.ORDER) in _OPEN and Outcome.DENIED not in rows.values()
+    return rows.get(reasons.ORDER) in _OPEN and Outcome.DENIED not in rows.values() and not internal_error_of(peer)
 
 
 def _waits_only_for_time(peer: Promotion) -> bool:
     if peer.status.phase not in (Phase.WAITING, Phase.ON_HOLD) or not peer.status.gates or peer.spec.abort:
         return False
-    return all(
+    return not internal_error_of(peer) and all(
         gate.outcome in _OPEN
         or gate.reason in _TIME_REASONS
         or (gate.name in _TIME_GATES and gate.outcome is Outcome.WAITING)
@@ -207,7 +208,7 @@ def _estimate(s: Snapshot, latest: tuple[timedelta, ...]) -> ExpectedDuration:
     hooks = _hook_runs(s)
     explanation += f", to the rollout and to each of {hooks} hook(s)" if hooks else ""
     explanation += f", and its canary takes {format_duration(canaries)}" if canaries else ""
-    return ExpectedDuration(parse_duration(timeout) * (1 + hooks) + canaries, explanation)
+    return ExpectedDuration(min(parse_duration(timeout) * (1 + hooks) + canaries, LONGEST_DURATION), explanation)
 
 
 def _hook_runs(s: Snapshot) -> int:

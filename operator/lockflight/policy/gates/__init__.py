@@ -40,6 +40,7 @@ from lockflight.policy.gates import (
 from lockflight.policy.gates.bypass import emergency_bypass, may_skip_order
 from lockflight.policy.gates.several_clusters import merge_clusters
 from lockflight.policy.snapshot import Gate, Snapshot
+from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, not_applicable, waiting
 
 GATES: Final[Mapping[str, Gate]] = {
@@ -121,8 +122,8 @@ def evaluate_one(name: str, s: Snapshot, now: datetime) -> Verdict:
     try:
         exempt = exemption(name, s, now)
         return GATES[name](s, now) if exempt is None else not_applicable(exempt)
-    except Exception as problem:  # noqa: BLE001 - a gate that fails is closed, whatever the cause
-        message = f"this gate is closed because of an internal error ({problem!r}): report it with the operator's log"
+    except Exception as error:  # noqa: BLE001 - a gate that fails is closed, whatever the cause
+        message = f"this gate is closed because of an internal error ({describe_exception(error)}): report it"
         return waiting(reasons.CANNOT_EVALUATE, message)
 
 

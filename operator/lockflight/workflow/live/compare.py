@@ -31,6 +31,7 @@ from lockflight.policy.plans.writers import with_keys
 from lockflight.policy.promotion.canaries.following import allowed_images, foreign_images
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import IgnoredFields
+from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.ports.kubernetes import Live
@@ -161,7 +162,7 @@ async def keep_comparing(deps: Deps) -> None:
         due = remaining[: min(1 + overdue, _MAX_TOGETHER)]
         remaining, turn = remaining[len(due) :], turn + max(0, len(due) - 1) * pause
         found = (deps.store.find(key) for key in due)
-        await asyncio.gather(*(_compare_safely(deps, each) for each in found if isinstance(each, Environment)))
+        await asyncio.gather(*(_compare_in_background(deps, each) for each in found if isinstance(each, Environment)))
 
 
 async def _wait_for_turn(deps: Deps, last_turn: datetime, pause: timedelta) -> datetime:
@@ -196,7 +197,18 @@ async def _compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
     for row in environment.status.targets:
         if row.namespace == namespace.name:
             deps.drift.invalidate(environment.in_cluster_of(row).target_key(row.application))
-    await _compare_safely(deps, environment)
+    await _compare_in_background(deps, environment)
+
+
+async def _compare_in_background(deps: Deps, environment: Environment) -> None:
+    """An exception would end the operator, and with it the work for all other environments."""
+    try:
+        await _compare_safely(deps, environment)
+    except Exception as error:
+        log.error("unexpected error while comparing an environment", key=str(key_of(environment)), exc_info=error)
+        deps.metrics.count("reconcile_errors_total", kind=environment.kind)
+        message = f"an internal error ({describe_exception(error)}) keeps it from being compared with what runs"
+        deps.events.emit(environment, Severity.WARNING, reasons.INTERNAL_ERROR, message)
 
 
 def _forget_replaced_deployments(deps: Deps, environments: Sequence[Environment]) -> None:
