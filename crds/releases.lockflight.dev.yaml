@@ -815,7 +815,7 @@ spec:
                 properties:
                   calendar:
                     description: The ReleaseCalendar, as namespace/name.
-                    maxLength: 253
+                    maxLength: 317
                     type: string
                   dueBy:
                     description: Deadline according to backMergeWithin of the environment's calendar. Absent without a
@@ -1813,7 +1813,7 @@ spec:
                   properties:
                     calendar:
                       description: The ReleaseCalendar, as namespace/name.
-                      maxLength: 253
+                      maxLength: 317
                       type: string
                     candidate:
                       description: When the train enters tier UAT.

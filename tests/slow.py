@@ -48,6 +48,7 @@ SLOW = (
     # Long scenarios in memory.
     "tests/contract/test_tickets.py",
     "tests/ticket_systems/*",
+    "tests/workflow/test_accepted_values.py",
     "tests/workflow/test_auditcheck.py",
     "tests/workflow/test_between_clusters.py",
     "tests/workflow/test_bursts.py",
@@ -85,6 +86,8 @@ CORE = (
     "tests/e2e/test_restart.py",
     # Keeps the fakes of the simulation honest.
     "tests/simulation/test_real_server.py",
+    # Input that a CRD accepts stops nobody.
+    "tests/workflow/test_accepted_values.py",
     # The connector, which turns a ticket into an approval.
     "tests/contract/test_tickets.py",
     "tests/ticket_systems/test_bad_input.py",

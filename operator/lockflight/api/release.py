@@ -548,10 +548,14 @@ class Passage(Schema):
         return self.signed_off_at is not None and self.withdrawn is None and self.unhealthy is None
 
 
+_CalendarKey = Annotated[str, Field(max_length=63 + 1 + 253)]
+"""namespace/name."""
+
+
 class Boarded(Schema):
     """The release train assigned by a calendar. Later edits of the calendar only change it if they move this train."""
 
-    calendar: ObjectName = Field(description="The ReleaseCalendar, as namespace/name.")
+    calendar: _CalendarKey = Field(description="The ReleaseCalendar, as namespace/name.")
     name: ObjectName = Field(description="Name of the train.")
     cut_off: Time = Field(description="Cut-off of the train.")
     candidate: Time = Field(description="When the train enters tier UAT.")
@@ -573,7 +577,7 @@ class BackMerge(Schema):
         None,
         description="Deadline according to backMergeWithin of the environment's calendar. Absent without a calendar.",
     )
-    calendar: ObjectName | None = Field(None, description="The ReleaseCalendar, as namespace/name.")
+    calendar: _CalendarKey | None = Field(None, description="The ReleaseCalendar, as namespace/name.")
     merged_by: ObjectName | None = Field(None, description="The first Scheduled release that includes the hotfix.")
 
 

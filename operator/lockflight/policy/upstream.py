@@ -7,7 +7,7 @@ from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState
-from lockflight.api.common import RoleCount, Tier, format_duration, parse_duration
+from lockflight.api.common import RoleCount, Tier, duration_field, parse_duration
 from lockflight.api.environment import Environment, EnvironmentSpec, Require
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Action, Phase, Promotion, SignOff
@@ -447,4 +447,4 @@ def _with_soak(row: Passage, periods: Sequence[RunningPeriod]) -> Passage:
     )
     running = next((period.since for period in periods if period.until is None), None)
     replaced_at = periods[-1].until if periods else row.replaced_at
-    return row.with_fields(running_since=running, replaced_at=replaced_at, longest_soak=format_duration(longest))
+    return row.with_fields(running_since=running, replaced_at=replaced_at, longest_soak=duration_field(longest))

@@ -916,7 +916,7 @@ spec:
                 properties:
                   calendar:
                     description: The ReleaseCalendar, as namespace/name.
-                    maxLength: 253
+                    maxLength: 317
                     type: string
                   dueBy:
                     description: Deadline according to backMergeWithin of the environment's
@@ -1992,7 +1992,7 @@ spec:
                   properties:
                     calendar:
                       description: The ReleaseCalendar, as namespace/name.
-                      maxLength: 253
+                      maxLength: 317
                       type: string
                     candidate:
                       description: When the train enters tier UAT.

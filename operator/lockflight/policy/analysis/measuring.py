@@ -27,7 +27,7 @@ from lockflight.api.analysis import (
     MetricRule,
     Reference,
 )
-from lockflight.api.common import format_duration, parse_duration
+from lockflight.api.common import duration_field, format_duration, parse_duration
 from lockflight.policy.analysis.queries import Placeholders, QueryError, expand
 from lockflight.policy.analysis.reach import LOOKBACK, reach_of
 from lockflight.policy.terms.verdicts import format_utc
@@ -151,7 +151,7 @@ def delay_of(analysis: Analysis) -> timedelta:
 
 def with_delay(analysis: Analysis, delay: timedelta) -> Analysis:
     """The analysis with the delay that its server has now."""
-    return analysis if delay == delay_of(analysis) else analysis.with_fields(delay=format_duration(delay))
+    return analysis if delay == delay_of(analysis) else analysis.with_fields(delay=duration_field(delay))
 
 
 def due_at(analysis: Analysis) -> datetime:

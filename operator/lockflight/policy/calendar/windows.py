@@ -23,6 +23,9 @@ from lockflight.policy.calendar.trains import business_days
 
 FOREVER: Final = datetime.max.replace(tzinfo=UTC)
 """The end of a freeze that lasts until a person lifts it."""
+_EARLIEST_START: Final = "2000-01-01T00:00:00"
+_LATEST_END: Final = "2999-12-31T23:59:59"
+"""The limits of a FreezeWindow, which the days around a critical date may exceed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -224,8 +227,8 @@ def freeze_for_critical_date(calendar: ReleaseCalendar, critical: CriticalDate, 
         spec=FreezeWindowSpec(
             reason=f"critical date {day} of calendar {meta.name}",
             time_zone=calendar.spec.time_zone,
-            start=f"{first}T00:00:00",
-            end=f"{last_day + _DAY}T00:00:00",
+            start=max(f"{first}T00:00:00", _EARLIEST_START),
+            end=min(f"{last_day + _DAY}T00:00:00", _LATEST_END),
             environments=Selector(tiers=critical.tiers) if critical.tiers else None,
             exempt=critical.exempt,
             override=critical.override,

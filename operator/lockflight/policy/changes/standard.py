@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
 
 from lockflight.api import reasons
@@ -11,6 +11,7 @@ from lockflight.api.environment import StandardControl
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import Pattern, StandardChange, StandardUse
 from lockflight.policy.approvals.required import Count, merge_role_counts
+from lockflight.policy.calendar.times import YEARS
 from lockflight.policy.plans.difference import PlanDifference, VersionStep, join_names
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
@@ -19,8 +20,9 @@ DEFAULT_SUSPEND_AFTER: Final = 1
 
 
 def valid_until(standard: StandardChange) -> datetime:
-    """Return the end of the last day on which it can be used, in UTC."""
-    return datetime.combine(standard.spec.valid_until + timedelta(days=1), time(), UTC)
+    """Return the end of the last day on which it can be used, in UTC. 9999-12-31 counts as the end of ``YEARS``."""
+    last_day = min(standard.spec.valid_until, date(YEARS[-1], 12, 31))
+    return datetime.combine(last_day + timedelta(days=1), time(), UTC)
 
 
 def merge_standard_rules(rules: Sequence[StandardControl]) -> StandardControl | None:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
+from lockflight.policy.calendar.times import YEARS
 from lockflight.policy.environments.pause import time_between_clusters
 from lockflight.policy.environments.waves import clusters_after
 from lockflight.policy.forecast.forecast import StartForecast, forecast_start
@@ -29,6 +30,8 @@ def forecast_further_clusters(first: StartForecast, start: datetime, takes: time
     others = [each.environment.cluster for each in first.assumed.other_clusters if each.environment is not None]
     for cluster in others or clusters_after(s.promotion):
         earliest = end + time_between_clusters(s)
+        if earliest.year not in YEARS:
+            return FurtherClusters(tuple(starts), None)
         following = forecast_start(s, earliest, given_at=start, resolved_gates=first.resolved_gates, renew=False)
         if following.start is None:
             return FurtherClusters(tuple(starts), None, following.blocked)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from lockflight.api import reasons
-from lockflight.api.common import Tier, parse_duration
+from lockflight.api.common import LONGEST_DURATION, Tier, parse_duration
 from lockflight.api.environment import Require
 from lockflight.api.promotion import Outcome, Phase, Promotion, PromotionStatus, WaitingFor
 from lockflight.api.release import Passage, Release
@@ -17,7 +17,7 @@ from lockflight.policy.calendar.freezes import FreezeTime, freeze_times
 from lockflight.policy.calendar.meetings import meeting_for
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.schedule import EntryKind, build_schedule
-from lockflight.policy.calendar.times import InvalidTime, load_time_zone
+from lockflight.policy.calendar.times import YEARS, InvalidTime, load_time_zone
 from lockflight.policy.calendar.windows import FOREVER, Target, critical_freezes, freeze_selects
 from lockflight.policy.environments.pause import time_between_clusters
 from lockflight.policy.environments.queue import ExpectedDuration, expected_duration
@@ -200,7 +200,7 @@ def _stage(
     if row is not None and row.signed_off_at is not None and row.signed:
         return PathStage(name, tier, row.deployed_at, row.deployed_at, row.signed_off_at, passed=row), release
     reached = _reached(effective, _before(objects, release, name, now), stages, now)
-    if reached is None:
+    if reached is None or reached.year not in YEARS:
         return PathStage(name, tier), release
     open_, takes = objects.open_promotion(release.metadata.name, name), expected_duration(s)
     pause = pause_ends_at(open_) if open_ is not None else None
@@ -254,7 +254,7 @@ def _running_stage(  # noqa: PLR0913
     current = promotion_in(s.environment, promotion) if s.environment is not None else promotion
     started_at = current.status.execution.started_at if current.status.execution else now
     end = max(now, started_at + takes.duration) if status.phase and status.phase.executing else now
-    end += len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration)
+    end += min(len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration), LONGEST_DURATION)
     waits = (WaitingFor(who=_people_to_finish(s, status), what=status.waits_for or f"{name} to be passed"),)
     stage = PathStage(name, tier, started_at, started_at, end, takes, promotion=promotion, people=waits)
     row = find_passage(s, name)

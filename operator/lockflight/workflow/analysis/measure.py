@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.analysis import Analysis
-from lockflight.api.common import format_duration, parse_duration
+from lockflight.api.common import duration_field, parse_duration
 from lockflight.policy.analysis.measuring import (
     are_equal,
     due_at,
@@ -84,7 +84,7 @@ async def _measure_once(deps: Deps, server: MetricsServer, analysis: Analysis) -
     analysis = with_notes(analysis, notes_of(values))
     if values and (lookback := own_lookback(analysis)):
         # This answer is never judged itself: it lacks the series that have not been scraped yet.
-        recent = server.with_fields(lookback=format_duration(lookback))
+        recent = server.with_fields(lookback=duration_field(lookback))
         if not are_equal(values, await deps.metrics_servers.query(recent, analysis.query, analysis.next_at)):
             return with_old_answer(analysis)
     return with_answer(analysis, values, deps.clock.now())

@@ -12,7 +12,7 @@ from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import Analysis, AnalysisState, WatchStatus
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import API_VERSION, format_duration, parse_duration
+from lockflight.api.common import API_VERSION, duration_field, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion, PromotionStatus
 from lockflight.api.release import Passage, Release
@@ -69,7 +69,7 @@ def begin_watch_of_cluster(
     cluster = cluster_of(run.namespace)
     deployed = subjects(run.promotion, release, s.other_promotions, s.releases_by_name)
     duration = max(pause_between_clusters(s.environment), parse_duration(effective.spec.watch.duration))
-    rule = effective.spec.watch.with_fields(duration=format_duration(duration))
+    rule = effective.spec.watch.with_fields(duration=duration_field(duration))
     here, permit = [each for each in deployed if each.placeholders.cluster == cluster], run.status.authorization
     is_urgent = permit is not None and bool(permit.may_skip_metrics)
     return start_watch(rule, here, run.deps.clock.now(), is_urgent=is_urgent).with_fields(cluster=cluster)

@@ -13,7 +13,7 @@ from lockflight.api.canaries import (
     CanaryState,
     CanaryStatus,
 )
-from lockflight.api.common import Manifest, format_duration, parse_duration
+from lockflight.api.common import Manifest, duration_field, parse_duration
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.promotion import Attestation, Promotion
 from lockflight.policy.approvals.ballot import Ballot
@@ -50,7 +50,7 @@ def initial_canaries(s: Snapshot, plan: Plan) -> tuple[CanaryStatus, ...]:
                     component=next(later, component).name,
                     state=CanaryState.PENDING,
                     role=_rules(spec).role or DEFAULT_ROLE,
-                    planned_duration=format_duration(canary.duration) if canary.duration else None,
+                    planned_duration=duration_field(canary.duration) if canary.duration else None,
                     may_skip=True if emergency else None,
                     skipped=True if canary.skips_analysis else None,
                 )
