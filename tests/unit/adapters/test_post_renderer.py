@@ -1,5 +1,7 @@
 """Both of Helm's post-renderers put the images of the plan into a chart, and change nothing else."""
 
+import re
+import shutil
 from collections.abc import AsyncIterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -100,10 +102,16 @@ items:
     spec: {imageName: nginx:1}
 """
 """Images that are easily overlooked."""
-# These charts render differently each time.
-CHARTS = sorted(
-    path for path in (ROOT / "tests/charts").iterdir() if path.name not in ("generated", "immutable", "passwords")
-)
+# The chart generated has the time and new certificates in each rendering.
+CHARTS = sorted(path for path in (ROOT / "tests/charts").iterdir() if path.name != "generated")
+
+
+def _without_randomness(chart: Path, folder: Path) -> Path:
+    """A copy of the chart that generates the same passwords in every rendering."""
+    copy = shutil.copytree(chart, folder / chart.name)
+    for template in copy.rglob("*.yaml"):
+        template.write_bytes(re.sub(rb"randAlphaNum (\d+)", rb'repeat \1 "x"', template.read_bytes()))
+    return copy
 
 
 @pytest.fixture
@@ -119,10 +127,11 @@ async def test_program_and_engine_apply_the_same_and_what_was_planned(
 ) -> None:
     environment = HelmEnvironment(tmp_path, "none")
     install_plugin(environment.plugins)
-    place = chart
     if isinstance(chart, str):
         place = tmp_path / "chart.tgz"
         place.write_bytes(packed(templates__x_yaml={"odd": ODD, "hidden": HIDDEN}[chart]))
+    else:
+        place = _without_randomness(chart, tmp_path)
     args = ["template", "shop-app", str(place), "--namespace", "shop", "--kube-version", "v1.37.0"]
     raw = await run([str(HELM), *args], env=environment.isolated(), cwd=tmp_path, seconds=60, max_out=1 << 24)
     assert raw.code == 0, raw.err

@@ -10,6 +10,7 @@ from lockflight.cli.adoption.build import Builder, Built
 from lockflight.cli.adoption.helm_record import HelmRecord
 from lockflight.cli.adoption.origin import Part
 from lockflight.cli.manifests.chart import GeneratedChart
+from tests.unit.charts.helm import HELM
 
 PUBLISHED = {"oci": "oci://registry.example/shop", "version": "1.0.0"}
 VERSION = "1.0.0+5d18117d8093"
@@ -42,7 +43,7 @@ def build(source: Part, folder: Path, *, can_push: bool = True) -> Built:
             archive.add(folder / "file", f"shop/{name}")
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(Builder, "_pull", lambda *_: (folder / "shop.tgz", PUBLISHED))
-        return Builder(folder, can_push=can_push).build(source, "live")
+        return Builder(folder, helm=str(HELM), can_push=can_push).build(source, "live")
 
 
 def test_a_chart_is_only_copied_if_its_pods_have_the_version_that_flux_gave_it(tmp_path: Path) -> None:
