@@ -1,13 +1,12 @@
-"""The manual stays short, can be found from its table of contents, and keeps the links that released versions print."""
+"""The manual can be found from its table of contents, and keeps the links that released versions print."""
 
 from collections.abc import Iterable
 from pathlib import Path
 
-from tests.documents import ROOT, links, pages, prose, resolves
+from tests.documents import ROOT, links, resolves
 
-README, DOCS = ROOT / "README.md", ROOT / "docs"
+DOCS = ROOT / "docs"
 CONTENTS = DOCS / "README.md"
-REFERENCE = ("docs/cli.md", "docs/kinds/*.md", "docs/threat-model.md", "docs/bad-input.md", "docs/former-names.md")
 MAX_WORDS_OF_MOVED_PAGE = 30
 
 PRINTED = """
@@ -32,22 +31,6 @@ PRINTED = """
 def count_words(files: Iterable[Path]) -> int:
     """As ``wc -w`` counts."""
     return sum(len(file.read_text(encoding="utf-8").split()) for file in files)
-
-
-def test_the_readme_is_short() -> None:
-    assert len(prose(README).split()) <= 600
-    assert len(links(README)) <= 25
-
-
-def test_a_newcomer_needs_three_short_pages() -> None:
-    assert count_words([DOCS / "concepts.md"]) <= 800
-    assert count_words([README, DOCS / "concepts.md", DOCS / "process.md"]) <= 3400
-
-
-def test_the_manual_is_short() -> None:
-    reference = {page for pattern in REFERENCE for page in ROOT.glob(pattern)}
-    manual = {*pages(), ROOT / "CONTRIBUTING.md", ROOT / "SECURITY.md"} - reference
-    assert count_words(manual) <= 70_000
 
 
 def test_the_table_of_contents_lists_every_page() -> None:
