@@ -35,7 +35,8 @@ PROGRAMS :=
 else
 PROGRAMS := --only helm,kubectl,registry,helm-engine,sigstore-verifier
 TESTS    := tests/e2e
-ONLY     := -m 'not embedded'
+# Only kind can give a test a cluster of its own.
+ONLY     := -m 'not embedded$(if $(filter kubeconfig,$(CLUSTER)), and not own_cluster)'
 # Workers find each other's cluster by its state folder, which a foreign one does not have.
 WORKERS  := 0
 endif
