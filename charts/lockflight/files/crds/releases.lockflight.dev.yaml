@@ -919,7 +919,7 @@ spec:
                     type: boolean
                   calendar:
                     description: The ReleaseCalendar, as namespace/name.
-                    maxLength: 253
+                    maxLength: 317
                     type: string
                   dueBy:
                     description: Deadline according to backMergeWithin of the environment's
@@ -2079,7 +2079,7 @@ spec:
                   properties:
                     calendar:
                       description: The ReleaseCalendar, as namespace/name.
-                      maxLength: 253
+                      maxLength: 317
                       type: string
                     candidate:
                       description: When the train enters tier UAT.
