@@ -316,9 +316,11 @@ def route_changes_of(context: ReadContext, release: Release | None) -> tuple[Cha
     if release is None:
         return ()
     meta = release.metadata
-    changes = context.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, meta.namespace, meta.name)
+    changes = context.store.by_index(ChangeRequest, Index.CHANGES_NAMING, meta.namespace, meta.name)
     still_open = (each for each in changes if not (each.status.phase is not None and each.status.phase.ended))
-    return tuple(each for each in still_open if requested_route(each, release) is not None)
+    asking = (each for each in still_open if requested_route(each, release) is not None)
+    # Read them by name, too: the index alone does not track their status.
+    return tuple(context.store.get(ChangeRequest, meta.namespace, each.metadata.name) or each for each in asking)
 
 
 def hotfix_changes_of(context: ReadContext, release: Release | None) -> tuple[ChangeRequest, ...]:
