@@ -443,6 +443,11 @@ spec:
                         x-kubernetes-validations:
                         - message: 'must be longer than 0s: use a duration such as 10m'
                           rule: self.matches('[1-9]')
+                      validForTrain:
+                        description: 'true: for a change that takes a release train and has no schedule, the train''s
+                          time is the schedule. Its approvals last until that ends, also if the train is moved, instead
+                          of for validFor.'
+                        type: boolean
                     required:
                     - approvals
                     type: object

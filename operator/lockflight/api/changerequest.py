@@ -85,7 +85,10 @@ class RollbackPlan(Schema):
         )
     )
 
-    strategy: Strategy
+    strategy: Strategy = Field(
+        description="HelmRollback returns to what was last verified there. Uninstall is for a first deployment. People "
+        "carry out RollForward (a new version), Restore (a backup), and Manual; reversible: false needs one of these."
+    )
     steps: Annotated[
         tuple[Annotated[str, Field(min_length=1, max_length=1024)], ...],
         Field(max_length=32, json_schema_extra={"default": []}, description="Instructions for people, in order."),

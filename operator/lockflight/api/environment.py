@@ -237,6 +237,11 @@ class NormalChange(Schema):
     valid_for: Timeout | None = Field(
         None, description="How long an approval is valid if the change has no schedule. Default 168h."
     )
+    valid_for_train: bool | None = Field(
+        None,
+        description="true: for a change that takes a release train and has no schedule, the train's time is the "
+        "schedule. Its approvals last until that ends, also if the train is moved, instead of for validFor.",
+    )
 
 
 class StandardControl(Schema):

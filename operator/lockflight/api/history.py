@@ -71,3 +71,7 @@ class ChangeTrain(Schema):
 
     name: ObjectName = Field(description="Name of the train.")
     start: Time = Field(description="When the train enters the first of the change's environments.")
+    end: Time | None = Field(None, description="When the train's time ends.")
+    approve_from: Time | None = Field(
+        None, description="Only while an approval would expire before the train: from when people are asked."
+    )

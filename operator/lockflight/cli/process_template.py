@@ -244,6 +244,7 @@ spec:
     normal: ## the CAB approves each one
       approvals: {board}
       highRisk: [{{role: cab, count: {company.approvals + 1}}}]
+      validForTrain: true ## approvals last until their train has left
     standard: {{catalog: {board}}} ## the CAB approves a pattern once, see below
     emergency: ## only for an incident of severity 1
       approvals: [{{role: ecab, count: 1}}]

@@ -7,6 +7,7 @@ from functools import cached_property
 
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
+from lockflight.api.ballots import UncountedReason
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import INDEPENDENCE_LABEL, Meta, Ref, Tier, find
 from lockflight.api.environment import Environment, Independence
@@ -65,6 +66,18 @@ class Reader:
 
 def _why_unread(address: str) -> str:
     return "which is in another cluster" if cluster_of(address) else "which you may not read"
+
+
+def _lost_roles(s: Snapshot) -> dict[Question, bool]:
+    """What the operator has found out about approvers, for a person who may not check the rights of others."""
+    entries = (
+        change.status.approvals[each.index]
+        for change in (*s.changes, *s.hotfix_changes)
+        for each in change.status.uncounted_approvals or ()
+        if each.reason in (UncountedReason.NO_RIGHT, UncountedReason.NO_DELEGATION)
+    )
+    lost = {(entry.by, entry.groups, entry.role) for entry in entries}
+    return {each: False for each in questions(s) if (each.user, each.groups, each.name) in lost} if lost else {}
 
 
 def _clusters_to_deploy(s: Snapshot, environment: Environment, release: Release) -> tuple[str, ...]:
@@ -153,7 +166,8 @@ class StackObjects:
         )
         s = build_snapshot(self, replace(cached_objects(self, promotion), release=release))
         s = replace(s, releases_by_name=ApplicationReleases({**s.releases_by_name, name: release}))
-        s = replace(s, rights=replace(self._reader.rights(questions(s)), persons=s.rights.persons))
+        rights = self._reader.rights(questions(s))
+        s = replace(s, rights=replace(rights, answers={**_lost_roles(s), **rights.answers}, persons=s.rights.persons))
         if s.environment is None:
             return Outlook(s)
         begun = bool(promotion.status.waves) and promotion.status.execution is not None

@@ -26,6 +26,7 @@ from lockflight.policy.approvals.required import (
     editors_of,
     same_person,
 )
+from lockflight.policy.changes.asked import why_approval_is_useless
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.emergency import APPROVER, emergency_approvers, owes_ratification
 from lockflight.policy.changes.lifecycle import (
@@ -215,6 +216,8 @@ def _why_change_is_closed(change: ChangeRequest, choice: str) -> str | None:
     if status.plan_digest is None or status.observed_generation != change.metadata.generation:
         cause = status.waits_for or "the operator has not planned this generation yet"
         return f"change {name} has no plan to {VERBS[choice]}: {cause}"
+    if choice == APPROVED and (obstacle := why_approval_is_useless(change)):
+        return f"change {name} cannot be approved yet: {obstacle}"
     return None
 
 

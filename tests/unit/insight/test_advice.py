@@ -31,7 +31,7 @@ def test_every_reason_with_advice_of_its_own_is_ready_to_type(reason: str) -> No
 
 def test_a_rollback_without_a_change_gives_the_command_that_raises_one() -> None:
     step = _step(reasons.CHANGE_CONTROL, reasons.BACK_OUT_NOT_COVERED)
-    assert "lockflight -n payments change create --release payments-2.4.0 --env production " in step
+    assert "lockflight -n payments change new --release payments-2.4.0 --env production " in step
 
 
 def test_a_command_in_the_message_of_a_gate_is_not_repeated() -> None:

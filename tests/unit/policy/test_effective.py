@@ -96,6 +96,12 @@ def _scan(fail_on: str, max_age: str) -> dict[str, object]:
         ),
         (
             "Production",
+            {"changeControl": {"normal": {"approvals": [{"role": "cab"}], "validForTrain": True}}},
+            {"changeControl": {"normal": {"approvals": [{"role": "cab"}]}}},
+            "spec.changeControl.normal.validForTrain is true: must be false, as in the baseline",
+        ),
+        (
+            "Production",
             {"changeControl": {"attempts": 5, "normal": {"approvals": [{"role": "cab"}]}}},
             {"changeControl": {"attempts": 1, "normal": {"approvals": [{"role": "cab"}]}}},
             "spec.changeControl.attempts is 5: must be at most 1",

@@ -129,7 +129,7 @@ def test_approvals_that_expire_before_the_start_do_not_count() -> None:
     assert alone.blocked.verdict.reason == reasons.APPROVAL_EXPIRED
     again = forecast_start(s, NOW)
     assert again.start == datetime(2026, 12, 19, 23, tzinfo=UTC)
-    assert who(again) == ["change board", "requester", "cab"]
+    assert who(again) == ["requester", "requester", "cab"]
 
 
 def test_a_schedule_that_ends_too_early_gives_no_start() -> None:

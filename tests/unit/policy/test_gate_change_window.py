@@ -179,7 +179,7 @@ def test_a_critical_date_has_a_name_and_selects_tiers() -> None:
 
 
 def test_a_critical_date_can_be_overridden_like_a_freeze() -> None:
-    now = datetime(2026, 12, 20, tzinfo=UTC)
+    now = datetime(2026, 12, 28, tzinfo=UTC)
     rule = {**YEAR_END, "override": {"approvals": [{"role": "cab", "count": 2}]}}
     asks = {"freezeOverride": {"windows": ["year-end"], "justification": "it must be"}}
     both = change(**asks, seen=now, approvals=[approval("alice"), approval("bob")])

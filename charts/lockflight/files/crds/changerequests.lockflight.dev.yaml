@@ -567,7 +567,10 @@ spec:
                     maxItems: 32
                     type: array
                   strategy:
-                    description: How to roll back the change.
+                    description: 'HelmRollback returns to what was last verified there.
+                      Uninstall is for a first deployment. People carry out RollForward
+                      (a new version), Restore (a backup), and Manual; reversible:
+                      false needs one of these.'
                     enum:
                     - HelmRollback
                     - Uninstall
@@ -2767,6 +2770,17 @@ spec:
               train:
                 description: The release train that the change has to take.
                 properties:
+                  approveFrom:
+                    description: 'Only while an approval would expire before the train:
+                      from when people are asked.'
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
+                  end:
+                    description: When the train's time ends.
+                    format: date-time
+                    pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                    type: string
                   name:
                     description: Name of the train.
                     maxLength: 253

@@ -17,6 +17,7 @@ from lockflight.insight.views.drift import running_now
 from lockflight.insight.views.rule import changed_settings, rejection_of
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.asked import is_too_early
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.removals import LOSSES, data_losses, describe_removals
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
@@ -76,7 +77,7 @@ def agenda(changes: Iterable[ChangeRequest], rules: Iterable[Rule], day: date, z
 def can_be_decided(change: ChangeRequest) -> bool:
     """Whether the change can be decided now. If not, its ``waitsFor`` says why."""
     status = change.status
-    is_complete = status.plan_digest is not None and not status.missing_statements
+    is_complete = status.plan_digest is not None and not status.missing_statements and not is_too_early(status)
     return (is_complete and status.phase in (ChangePhase.AUTHORIZE, ChangePhase.ON_HOLD)) or owes_ratification(change)
 
 

@@ -13,6 +13,8 @@ from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
 from lockflight.policy.calendar.meetings import Meeting, latest_to_raise, meetings
 from lockflight.policy.calendar.times import add_business_days, instant_at, load_time_zone
 from lockflight.policy.calendar.trains import business_days
+from lockflight.policy.changes.asked import is_too_early
+from lockflight.policy.forecast.assumptions import NEW_CHANGE
 from lockflight.policy.forecast.outlook import Stack
 from lockflight.policy.forecast.path import PathStage, ReleasePath, after_deployment
 
@@ -60,8 +62,23 @@ class TrainTasks:
                 if stage is last and after:
                     continue
                 # A change can be raised and approved while the release is still being tested.
-                possible = stage is next_stage or (stage is last and (bool(self.changes) or row.who == REQUESTER))
+                possible = stage is next_stage or (stage is last and (bool(self._usable) or row.who == REQUESTER))
+                if stage is last and row.who in self._board():
+                    possible = possible and self._can_be_approved()
                 yield self._task(stage, row, now=possible and not after)
+
+    @property
+    def _usable(self) -> Sequence[ChangeRequest]:
+        """The changes, unless the forecast finds that another one has to be raised."""
+        forecast = self.path.stages[-1].forecast
+        assumed = forecast.assumed.change if forecast is not None else None
+        return () if assumed is not None and assumed.metadata.name == NEW_CHANGE else self.changes
+
+    def _can_be_approved(self) -> bool:
+        forecast = self.path.stages[-1].forecast
+        if forecast is not None and forecast.assumed.bulk_change is not None:
+            return True
+        return any(not each.status.missing_statements and not is_too_early(each.status) for each in self._usable)
 
     def _task(self, stage: PathStage, row: WaitingFor, *, now: bool) -> Task:
         if not now:
@@ -72,13 +89,7 @@ class TrainTasks:
     def _deadline(self, stage: PathStage, row: WaitingFor) -> tuple[datetime, bool]:
         current, start = self.path.now, self._latest_start()
         if stage is self.path.stages[-1]:
-            before = meetings(self.calendar, current, start) if start > current else []
-            if row.who == REQUESTER and not self.changes:
-                by = self._latest_to_raise(start, before)
-                return max(by, current), by <= current
-            if before and row.who in self._board():
-                return before[-1].at, False
-            return start, current >= self._soon()
+            return self._deadline_in_production(row, start)
         by, late = self._latest_to_pass(start), current >= self._soon()
         tier = self.gates.effective_environments[stage.environment].spec.tier
         if tier.rank < Tier.UAT.rank or stage.promotion is None:
@@ -87,9 +98,23 @@ class TrainTasks:
         due = [each.due_by for each in _external(stage) if each.due_by is not None and each.role == row.who]
         return max(min([by, *due]), current), late
 
+    def _deadline_in_production(self, row: WaitingFor, start: datetime) -> tuple[datetime, bool]:
+        current, cab = self.path.now, self.calendar.spec.cab
+        before = meetings(self.calendar, current, start) if start > current else []
+        is_last_meeting_over = not before and cab is not None and bool(cab.meetings)
+        if row.who == REQUESTER and not self._usable:
+            by = self._latest_to_raise(start, before)
+            return max(by, current), by <= current or is_last_meeting_over
+        # The board decides only on a change that is complete.
+        is_incomplete = any(each.status.missing_statements for each in self._usable)
+        needs_meeting = row.who in self._board() or (row.who == REQUESTER and is_incomplete)
+        if needs_meeting and before:
+            return before[-1].at, False
+        return start, current >= self._soon() or (needs_meeting and is_last_meeting_over)
+
     def _latest_start(self) -> datetime:
         """The latest time for the deployment to production: the end of the train's time or of the schedule."""
-        ends = [change.spec.schedule.end for change in self.changes if change.spec.schedule is not None]
+        ends = [change.spec.schedule.end for change in self._usable if change.spec.schedule is not None]
         return min([self.train.production_until, *ends])
 
     def _latest_to_pass(self, start: datetime) -> datetime:
@@ -111,7 +136,9 @@ class TrainTasks:
 
     def _latest_to_raise(self, start: datetime, before: Sequence[Meeting]) -> datetime:
         """When the change has to be raised for the lead time, and for the last meeting of the board."""
-        return min([latest_to_raise(self.calendar, ChangeType.NORMAL, start), *(m.submit_by for m in before[-1:])])
+        # At ``start`` itself, the train has left.
+        for_lead_time = latest_to_raise(self.calendar, ChangeType.NORMAL, start - timedelta(minutes=1))
+        return min([for_lead_time, *(m.submit_by for m in before[-1:])])
 
     def _soon(self) -> datetime:
         """Shortly before the train goes to production."""

@@ -5,7 +5,7 @@ All ballots are counted the same way: see ``ballot``.
 
 import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from lockflight.api.ballots import (
@@ -39,20 +39,18 @@ from lockflight.policy.approvals.required import (
     rules_needing_approval,
     same_person,
 )
+from lockflight.policy.approvals.train_window import CLOCK_SKEW, TrainWindow, train_window_of_target
+from lockflight.policy.approvals.train_window import DEFAULT_VALID_FOR as DEFAULT_VALID_FOR
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.former_digests import digest_before_upgrade
 from lockflight.policy.terms.persons import Persons, persons_with
 from lockflight.policy.terms.rights import ATTEST, EVIDENCE_TYPES, SIGN_OFF, Question
 
-DEFAULT_VALID_FOR: Final = "168h"
-"""How long an approval counts if neither a schedule nor the environment sets it."""
 RISK_ROSE: Final = "approved at a lower risk level, and the running release has changed since"
 _RISK_UNKNOWN: Final = "approved while the risk could not be computed"
 _NO_PLANS: Final = canonical_digest({})
 """What earlier versions recorded as the base of an approval that they first saw while the change had no plan."""
-_CLOCK_SKEW: Final = timedelta(minutes=10)
-"""How far the operator's clock may be behind that of the API server."""
 
 
 def change_approvals(  # noqa: PLR0913
@@ -66,10 +64,12 @@ def change_approvals(  # noqa: PLR0913
     stack: str | None = None,
     risk: RiskLevel = RiskLevel.LOW,
     base: str | None = None,
+    train: TrainWindow | None = None,
 ) -> Ballot[Approval]:
     """Approvals of a change, under the strictest rules of the environments in ``effective_environments``.
 
     An approval expires at the end of the change's schedule or, without a schedule, some time after it was first seen.
+    Without a schedule, it also has to be of use for the ``train``, which may keep it until its own end.
     ``stack`` limits a bulk change to one of its stacks. An approval no longer counts if ``risk`` (the current level) is
     higher than when it was given and the running release (``base``) has changed since.
     """
@@ -78,6 +78,8 @@ def change_approvals(  # noqa: PLR0913
     controls = [each.spec.change_control for each in effective_environments]
     stacks = (stack,) if stack else tuple(each.stack for each in change.spec.releases or ())
     ticket = _ticket_for(change, effective_environments, plan_digest)
+    train = train if schedule is None else None
+    period = train if train is not None and train.keeps_approvals else schedule
     return Ballot(
         entries=change.status.approvals,
         needs=needs,
@@ -91,6 +93,7 @@ def change_approvals(  # noqa: PLR0913
             relays=_common_relays(controls) | _connectors(change),
         ),
         void={
+            **_not_for_train(change, train),
             **_given_for_lower_risk(change, risk, base),
             **_given_before_restore(change),
             **dict(_refused_in_ticket(change, ticket, barred)),
@@ -99,7 +102,7 @@ def change_approvals(  # noqa: PLR0913
         rejected_elsewhere=_rejecting_ticket(ticket) or _rejected_before_edit(change),
         first_seen={seen.index: seen.at for seen in change.status.observed},
         valid_for=_shortest_validity(controls),
-        closes=schedule.end if schedule else None,
+        closes=period.end if period else None,
         plan_before_upgrade=digest_before_upgrade(change.status.plans),
         conditions=enforced_conditions(change),
     )
@@ -113,6 +116,15 @@ def _common_relays(controls: Sequence[ChangeControl | None]) -> frozenset[str]:
 def _shortest_validity(controls: Sequence[ChangeControl | None]) -> timedelta:
     periods = [control.normal.valid_for or DEFAULT_VALID_FOR for control in controls if control and control.normal]
     return min(map(parse_duration, periods or [DEFAULT_VALID_FOR]))
+
+
+def _not_for_train(change: ChangeRequest, train: TrainWindow | None) -> dict[int, Objection]:
+    """These do not end the change: people are asked again, and a move of the train may make them count again."""
+    return {
+        seen.index: Objection(UncountedReason.EXPIRED, cause)
+        for seen in change.status.observed
+        if train is not None and (cause := train.why_unusable(seen.at))
+    }
 
 
 def _given_for_lower_risk(change: ChangeRequest, risk: RiskLevel, base: str | None) -> dict[int, Objection]:
@@ -129,7 +141,7 @@ def _given_before_restore(change: ChangeRequest) -> dict[int, Objection]:
     if created is None:
         return {}
     message = "approved before this object was restored from a backup: approve again"
-    earlier = (seen for seen in change.status.observed if seen.at < created - _CLOCK_SKEW)
+    earlier = (seen for seen in change.status.observed if seen.at < created - CLOCK_SKEW)
     return {seen.index: Objection(UncountedReason.RESTORED, message) for seen in earlier}
 
 
@@ -202,7 +214,7 @@ def _without_ticket(
     }
 
 
-def change_approvals_for_target(
+def change_approvals_for_target(  # noqa: PLR0913
     s: Snapshot,
     change: ChangeRequest,
     needs: Sequence[RoleCount],
@@ -210,10 +222,12 @@ def change_approvals_for_target(
     *,
     risk: RiskLevel = RiskLevel.LOW,
     base: str | None = None,
+    now: datetime | None = None,
 ) -> Ballot[Approval]:
     """Approvals of a change, under the rules of the promotion's environment.
 
     Who made the releases that it brings there is found out again, because the status of the change may lag behind.
+    Without ``now``, its train is not considered.
     """
     effective_environments = [s.effective] if s.effective else []
     change = with_coverage(change, coverage_of_target(s, change))
@@ -227,6 +241,7 @@ def change_approvals_for_target(
         stack=s.stack,
         risk=risk,
         base=base,
+        train=train_window_of_target(s, change, now) if now is not None else None,
     )
 
 

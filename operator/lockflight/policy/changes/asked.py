@@ -5,9 +5,10 @@ Not in ``lifecycle``, so that commands that only show a status do not import the
 
 import re
 from collections.abc import Iterator
+from datetime import datetime
 from typing import Final
 
-from lockflight.api.changerequest import ChangeRequestStatus
+from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
 from lockflight.api.common import RoleCount
 from lockflight.api.governance import RuleStatus
 from lockflight.api.standardchange import StandardChangeStatus
@@ -19,6 +20,25 @@ def roles_asked(status: ChangeRequestStatus | RuleStatus | StandardChangeStatus)
     if status.missing_approvals or (isinstance(status, ChangeRequestStatus) and status.required_approvals):
         return status.missing_approvals or ()
     return tuple(RoleCount(role=role, count=count) for count, role in missing_approvals(status.approvals_summary))
+
+
+def decide_by(change: ChangeRequest) -> datetime | None:
+    """When a decision is too late: at the end of its schedule, or else of its train's time."""
+    period = change.spec.schedule or change.status.train
+    return period.end if period is not None else None
+
+
+def is_too_early(status: ChangeRequestStatus) -> bool:
+    """Whether an approval would expire before the train of the change."""
+    return status.train is not None and status.train.approve_from is not None
+
+
+def why_approval_is_useless(change: ChangeRequest) -> str | None:
+    """Why an approval that is given now could never be used; None if it could."""
+    for statement in change.status.missing_statements or ():
+        if statement.field == "spec.rollbackPlan" and change.spec.rollback_plan is not None:
+            return statement.message
+    return change.status.waits_for if is_too_early(change.status) else None
 
 
 def roles_required(status: ChangeRequestStatus) -> tuple[RoleCount, ...]:

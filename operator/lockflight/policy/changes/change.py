@@ -29,6 +29,7 @@ from lockflight.api.changerequest import (
 from lockflight.api.common import ChangeType, Condition, RiskLevel, RoleCount, Tier, condition, listed, merge
 from lockflight.api.delegation import Delegation
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.history import ChangeTrain
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -36,8 +37,9 @@ from lockflight.policy.approvals.ballot import Ballot
 from lockflight.policy.approvals.conditions import how_to_confirm, is_enforced_when_seen
 from lockflight.policy.approvals.decisions import change_approvals, how_to_approve
 from lockflight.policy.approvals.required import Count, merge_role_counts
+from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.meetings import end_of_lead_time
-from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_and_utc
+from lockflight.policy.calendar.times import InvalidTime, load_time_zone, local_and_utc, local_or_utc
 from lockflight.policy.changes.back_out import uses_with_setbacks
 from lockflight.policy.changes.emergency import (
     Ratification,
@@ -51,6 +53,7 @@ from lockflight.policy.changes.lifecycle import ChangeState, change_state, missi
 from lockflight.policy.changes.override import override_approvals
 from lockflight.policy.changes.risk import change_base, declared_risk, effective_risk, highest_risk
 from lockflight.policy.changes.route import replacement_approvals
+from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.rights import Rights
@@ -81,6 +84,8 @@ def change_status(  # noqa: PLR0913
     freezes: Sequence[FreezeWindow] = (),
     calendars: Sequence[ReleaseCalendar] = (),
     ratified: Ratification | None = None,
+    train: TrainWindow | None = None,
+    reversals: Sequence[Reversal] = (),
 ) -> Assessment:
     """Compute the status of a change whose ``status.plans`` are current.
 
@@ -102,6 +107,7 @@ def change_status(  # noqa: PLR0913
         delegations=delegations,
         risk=risk.effective,
         base=base,
+        train=train,
     )
     count = ballot.count(rights, now)
     production = _includes_production(change, effective_environments)
@@ -117,6 +123,7 @@ def change_status(  # noqa: PLR0913
         persons=rights.persons,
         production=production,
         zone_name=next((calendar.spec.time_zone for calendar in calendars), None),
+        reversals=reversals,
     )
     generation = change.metadata.generation
     conditions = merge(
@@ -136,7 +143,9 @@ def change_status(  # noqa: PLR0913
     unmet = count.unmet if may_go_on and change.status.plan_digest is not None else ()
     in_use = verdict.phase in (ChangePhase.IMPLEMENT, ChangePhase.REVIEW)
     is_open = not verdict.phase.ended and not in_use
-    statements = missing_statements(change, rights.persons, production=production) if is_open else ()
+    statements = (
+        missing_statements(change, rights.persons, production=production, reversals=reversals) if is_open else ()
+    )
     summary = count.summary if may_start else _when_used(change, ballot, rights)
     # Rules may change later. What was required when the change was used stays on record.
     keeps_summary = not may_start and summary == change.status.approvals_summary
@@ -274,6 +283,30 @@ def with_impossible_schedule(
     if lasting:
         status = _needs_edit(status, "spec.schedule", "; ".join(lasting))
     return status.with_fields(waits_for="; ".join(filter(None, [*problems, status.waits_for]))[:512])
+
+
+def with_train(
+    change: ChangeRequest, status: ChangeRequestStatus, train: TrainWindow | None, now: datetime
+) -> ChangeRequestStatus:
+    """``status`` with its train. Nobody is asked for an approval that would end before the train comes."""
+    if train is None or status.phase is ChangePhase.REVIEW or status.phase in ENDED:
+        return status.with_fields(train=None)
+    shown, schedule = ChangeTrain(name=train.name, start=train.start, end=train.end), change.spec.schedule
+    arrival = f"train {train.name}, which opens {local_or_utc(train.start, train.time_zone)}"
+    is_reported = any(each.field == "spec.schedule" for each in status.missing_statements or ())
+    if schedule is not None and now < schedule.end <= train.start and not status.used_by and not is_reported:
+        problem = f"its schedule ends before {arrival}: move spec.schedule"
+        status = _needs_edit(status, "spec.schedule", problem)
+    elif schedule is None and status.missing_approvals and train.approve_from and now < train.approve_from:
+        problem = (
+            f"an approval would expire before {arrival}: approve from "
+            f"{local_or_utc(train.approve_from, train.time_zone)} on, or give the change a schedule"
+        )
+        shown = shown.with_fields(approve_from=train.approve_from)
+        status = status.with_fields(missing_approvals=(), how_to_approve=None)
+    else:
+        return status.with_fields(train=shown)
+    return status.with_fields(train=shown, waits_for=f"{problem}; {status.waits_for}"[:512])
 
 
 def with_impossible_rollback(

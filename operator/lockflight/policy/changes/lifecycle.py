@@ -30,6 +30,7 @@ from lockflight.policy.approvals.required import (
     why_barred,
 )
 from lockflight.policy.calendar.times import local_or_utc
+from lockflight.policy.changes.asked import decide_by
 from lockflight.policy.changes.asked import missing_approvals as missing_approvals
 from lockflight.policy.changes.asked import roles_asked as roles_asked
 from lockflight.policy.changes.asked import roles_required as roles_required
@@ -45,9 +46,10 @@ from lockflight.policy.changes.emergency import (
     owes_ratification,
 )
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
+from lockflight.policy.changes.strategies import Reversal, advised_strategy, refuse_strategy
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.commands import review_command
+from lockflight.policy.terms.commands import edit_strategy_command, review_command
 from lockflight.policy.terms.former_digests import lacks_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights
@@ -122,10 +124,11 @@ def change_state(  # noqa: PLR0913
     production: bool = False,
     zone_name: str | None = None,
     persons: Persons = BUILT_IN,
+    reversals: Sequence[Reversal] = (),
 ) -> ChangeState:
     """Return the state of a change. ``production`` says whether it applies to tier Production.
 
-    ``zone_name`` is the time zone for messages; None for UTC.
+    ``zone_name`` is the time zone for messages; None for UTC. ``reversals`` say which rollback plans are possible.
 
     ``promotions`` are those that used it, and ``problems`` say why it has no plan. ``pattern`` is the verdict on a
     standard change, and ``emergency`` the one on an emergency; None for other changes.
@@ -148,7 +151,7 @@ def change_state(  # noqa: PLR0913
         now,
         pattern,
         emergency,
-        production=production,
+        statements=tuple(_missing_in_spec(change, reversals, production=production)),
         zone_name=zone_name,
         persons=persons,
     )
@@ -169,7 +172,7 @@ def _current(  # noqa: PLR0913
     pattern: Verdict | None,
     emergency: Verdict | None,
     *,
-    production: bool,
+    statements: Sequence[tuple[str, MissingStatement]],
     zone_name: str | None,
     persons: Persons,
 ) -> ChangeState:
@@ -183,7 +186,7 @@ def _current(  # noqa: PLR0913
     ended = _ended_unused(change, count, now)
     if ended is not None:
         return ended
-    current = _incomplete(change, count, problems, pattern, emergency, production=production, persons=persons) or (
+    current = _incomplete(change, count, problems, pattern, emergency, statements=statements, persons=persons) or (
         _approved(change, count, now) if count.complete else _awaiting_approval(change, count)
     )
     hold = change.spec.hold
@@ -246,7 +249,7 @@ def _incomplete(  # noqa: PLR0913
     pattern: Verdict | None,
     emergency: Verdict | None,
     *,
-    production: bool,
+    statements: Sequence[tuple[str, MissingStatement]],
     persons: Persons,
 ) -> ChangeState | None:
     """Return the state if something is missing before people can approve the change."""
@@ -271,15 +274,17 @@ def _incomplete(  # noqa: PLR0913
     if pattern is None and not count.needs:
         message = f"{names} requires no approved change, so this one is not needed: cancel it"
         return ChangeState(ChangePhase.ASSESS, reasons.NO_APPROVAL_RULE, message)
-    statements = list(_missing_in_spec(change, production=production))
     if statements:
-        return ChangeState(ChangePhase.ASSESS, statements[0][0], "; ".join(each.message for _, each in statements))
+        message = "; ".join(each.message for _, each in statements)
+        return ChangeState(ChangePhase.ASSESS, statements[0][0], message, count.until)
     return None
 
 
-def missing_statements(change: ChangeRequest, persons: Persons, *, production: bool) -> tuple[MissingStatement, ...]:
+def missing_statements(
+    change: ChangeRequest, persons: Persons, *, production: bool, reversals: Sequence[Reversal] = ()
+) -> tuple[MissingStatement, ...]:
     """Everything that the requester has to add before an approval can last."""
-    statements = [statement for _, statement in _missing_in_spec(change, production=production)]
+    statements = [statement for _, statement in _missing_in_spec(change, reversals, production=production)]
     if lacks_submission(change, persons):
         meta = change.metadata
         message = f"a person has to submit it: lockflight -n {meta.namespace} change submit {meta.name}"
@@ -287,8 +292,10 @@ def missing_statements(change: ChangeRequest, persons: Persons, *, production: b
     return tuple(statements)
 
 
-def _missing_in_spec(change: ChangeRequest, *, production: bool) -> Iterator[tuple[str, MissingStatement]]:
-    """The required fields that are missing, each with its reason for the condition Approved."""
+def _missing_in_spec(
+    change: ChangeRequest, reversals: Sequence[Reversal], *, production: bool
+) -> Iterator[tuple[str, MissingStatement]]:
+    """The required fields that are missing or impossible, each with its reason for the condition Approved."""
     spec = change.spec
     if spec.type is ChangeType.NORMAL and (spec.risk is None or not (spec.risk.assessment or "").strip()):
         message = "spec.risk.assessment is missing: describe what can go wrong, and how you checked"
@@ -296,10 +303,24 @@ def _missing_in_spec(change: ChangeRequest, *, production: bool) -> Iterator[tup
     if spec.rollback_plan is None:
         message = "spec.rollbackPlan is missing: describe how to roll back"
         yield reasons.NO_ROLLBACK_PLAN, MissingStatement(field="spec.rollbackPlan", message=message)
+    elif (refusal := _refuse_rollback_plan(change, reversals)) is not None:
+        yield refusal.reason, MissingStatement(field="spec.rollbackPlan", message=refusal.message[:MAX_MESSAGE])
     if production and lacks_security_impact(change):
         message = f"spec.impact.security, the impact on security, is missing: {security_impact_advice(change)}"
         statement = MissingStatement(field="spec.impact.security", message=message[:MAX_MESSAGE])
         yield reasons.SECURITY_IMPACT_MISSING, statement
+
+
+def _refuse_rollback_plan(change: ChangeRequest, reversals: Sequence[Reversal]) -> Verdict | None:
+    """What gate RollbackPlan will say. An emergency has that among its obstacles, and may skip gates."""
+    plan, meta = change.spec.rollback_plan, change.metadata
+    if plan is None or change.spec.type is ChangeType.EMERGENCY:
+        return None
+    for target in reversals:
+        if (refusal := refuse_strategy(plan.strategy, "spec.rollbackPlan", target, reversals)) is not None:
+            command = edit_strategy_command(meta.namespace, meta.name, advised_strategy(reversals))
+            return replace(refusal, message=f"{refusal.message}: {command}")
+    return None
 
 
 def _awaiting_approval(change: ChangeRequest, count: Count) -> ChangeState:
@@ -533,7 +554,7 @@ def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator
     if status.plan_digest is None or status.observed_generation != change.metadata.generation:
         return
     barred = ratifying = barred_from_approving(change, release)
-    due = change.spec.schedule.end if change.spec.schedule else None
+    due = decide_by(change)
     if owes_ratification(change):
         due = min(debt.due_by for debt in status.debts if debt.settled_by is None)
         ratifying = {**dict.fromkeys(emergency_approvers(change), APPROVER), **barred}
@@ -572,7 +593,7 @@ def asked_to_confirm(change: ChangeRequest, release: Release | None) -> Iterator
     """The roles that have to confirm a condition. Whoever has approved may do that, too."""
     if change.status.observed_generation != change.metadata.generation:
         return
-    due = change.spec.schedule.end if change.spec.schedule else None
+    due = decide_by(change)
     for role in dict.fromkeys(each.role for each in change.status.unmet_conditions or ()):
         yield DecisionRequest(role, APPROVE, 1, barred_from_approving(change, release), frozenset(), due)
 

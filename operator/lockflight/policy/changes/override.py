@@ -117,7 +117,7 @@ def freeze_override(s: Snapshot, freeze: FreezeWindow, now: datetime) -> FreezeO
             f"change {name} requests an override, but {effective.name} has no change control: have the freeze lifted"
         )
         return FreezeOverride(granted=False, reason=problem)
-    count = change_approvals_for_target(s, change, needs, change.status.plan_digest).count(s.rights, now)
+    count = change_approvals_for_target(s, change, needs, change.status.plan_digest, now=now).count(s.rights, now)
     if count.complete:
         return FreezeOverride(granted=True, count=count)
     state = f"rejected by {count.rejected_by}" if count.rejected_by else f"needs {count.missing}"

@@ -352,8 +352,9 @@ def _approved_by(request: _Request, needs: Sequence[RoleCount], what: str, now: 
     """Count the approvals that the route itself needs. Production may need more of them."""
     s, change, name = request.s, request.change, request.name
     plan = change.status.plan_digest if change.status.plan_digest == change_digest(change.status.plans) else None
-    under_its_rules = replace(s, effective=request.destination.effective) if request.destination else s
-    count = change_approvals_for_target(under_its_rules, change, needs, plan).count(s.rights, now)
+    target = request.destination
+    under_its_rules = replace(s, effective=target.effective, calendar=target.calendar) if target else s
+    count = change_approvals_for_target(under_its_rules, change, needs, plan, now=now).count(s.rights, now)
     if count.rejected_by:
         return request.refused(f"change {name} was rejected by {count.rejected_by}")
     if count.complete:

@@ -325,11 +325,16 @@ def _merge_normal(own: NormalChange | None, base: NormalChange | None, problems:
         return own or base
     if own.valid_for and base.valid_for and parse_duration(own.valid_for) > parse_duration(base.valid_for):
         problems.refuse("changeControl.normal.validFor", own.valid_for, f"at most {base.valid_for}")
+    if own.valid_for_train and not base.valid_for_train:
+        problems.refuse("changeControl.normal.validForTrain", "true", "false, as in the baseline")
+    # A limit of the environment's own also holds for trains, unless it says otherwise.
+    allows_train = own.valid_for is None if own.valid_for_train is None else own.valid_for_train
     periods = [each for each in (own.valid_for, base.valid_for) if each]
     return NormalChange(
         approvals=_merge_role_counts("changeControl.normal.approvals", own.approvals, base.approvals, problems),
         high_risk=_merge_role_counts("changeControl.normal.highRisk", own.high_risk, base.high_risk, problems),
         valid_for=min(periods, key=parse_duration, default=None),
+        valid_for_train=(base.valid_for_train and allows_train) or None,
     )
 
 

@@ -238,7 +238,7 @@ def _without_placeholder(text: str) -> str:
 
 
 def _who(closed: NamedVerdict) -> str:
-    if closed.verdict.reason == reasons.WINDOW_MISSING:
+    if closed.verdict.reason in (reasons.WINDOW_MISSING, *_RENEWABLE):
         return "requester"
     pause = closed.verdict.reason == reasons.PAUSE_BETWEEN_CLUSTERS
     return "clock" if pause or closed.verdict.opens_at else _WHO.get(closed.gate, "delivery team")

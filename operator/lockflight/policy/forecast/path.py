@@ -13,6 +13,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
 from lockflight.policy.approvals.decisions import DEFAULT_VALID_FOR
+from lockflight.policy.approvals.train_window import train_window_of_target
 from lockflight.policy.calendar.boarding import UnknownTrain, assign_train
 from lockflight.policy.calendar.freezes import FreezeTime, freeze_times
 from lockflight.policy.calendar.meetings import meeting_for
@@ -60,8 +61,9 @@ def waypoints(
     notes: list[Note] = []
     if control is not None and control.normal is not None and change is not None and change.spec.schedule is None:
         lasts = control.normal.valid_for or DEFAULT_VALID_FOR
-        useful_from = start - parse_duration(lasts)
-        if useful_from > now:
+        train = train_window_of_target(forecast.assumed, change, start)
+        useful_from = train.approve_from if train is not None else start - parse_duration(lasts)
+        if useful_from is not None and useful_from > now:
             notes.append(Note(useful_from, f"approve from now on: approvals expire after {lasts}"))
     raised = now if change is None or change.metadata.name == NEW_CHANGE else change.metadata.creation_timestamp
     # The notes up to a fault in the calendar are kept.

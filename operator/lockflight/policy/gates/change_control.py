@@ -21,6 +21,7 @@ from lockflight.policy.changes.emergency import count_without_ratifiers, is_emer
 from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
 from lockflight.policy.changes.route import replacement_approvals
+from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
@@ -80,7 +81,10 @@ def _no_change(inputs: GateInput) -> Verdict:
         )
         return waiting(reasons.CHANGE_MISSING, message)
     release, environment = inputs.release.metadata.name, inputs.effective.name
-    command = create_change_command(stack, release, environment)
+    # Each cluster is judged alone, and without a plan, Helm's history may not have been read.
+    is_known = not inputs.environment.clusters and isinstance(inputs.snapshot.plan, Plan)
+    strategy = advised_strategy([reversal_of(inputs.snapshot)]) if is_known else None
+    command = create_change_command(stack, release, environment, strategy)
     requester = WaitingFor(who="requester", what=f"create a change for {release} in {environment}")
     return waiting(
         reasons.NO_MATCHING_CHANGE,
@@ -273,6 +277,7 @@ def _count_approvals(
         plan_digest,
         risk=risk,
         base=change_base(change.status.plans, {} if already_used else {environment: running_base(inputs.snapshot)}),
+        now=now,
     )
     return count_without_ratifiers(change, ballot, inputs.snapshot.rights, now)
 

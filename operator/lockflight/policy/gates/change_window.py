@@ -6,6 +6,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, format_duration
+from lockflight.policy.approvals.train_window import train_window_of_target
 from lockflight.policy.calendar.times import InvalidTime, local_or_utc
 from lockflight.policy.calendar.windows import ChangeWindows, OpenWindow, windows_for, zone_name
 from lockflight.policy.environments.pause import time_until_last_cluster
@@ -54,7 +55,7 @@ def _evaluate(inputs: GateInput, change: ChangeRequest | None, now: datetime) ->
     windows = _windows(inputs, kind, now)
     needs_window = _required(inputs) and (kind is ChangeType.STANDARD or schedule is None)
     if needs_window and (windows is None or not windows.names):
-        return _window_missing(inputs, kind)
+        return _scheduled_by_train(inputs, change, now) or _window_missing(inputs, kind)
     if schedule is not None and now < schedule.start:
         start, end = _local_time(inputs, schedule.start), _local_time(inputs, schedule.end)
         message = f"change {name} is scheduled from {start} to {end}"
@@ -70,6 +71,17 @@ def _evaluate(inputs: GateInput, change: ChangeRequest | None, now: datetime) ->
     if not ends:
         return not_applicable(f"change {name} has no schedule, and no change window lists type {kind}")
     return _check_time_left(inputs, ends, schedule.end if schedule is not None else None, now)
+
+
+def _scheduled_by_train(inputs: GateInput, change: ChangeRequest | None, now: datetime) -> Verdict | None:
+    """Return a verdict if the time of its train is the schedule of the change."""
+    train = train_window_of_target(inputs.snapshot, change, now) if change is not None else None
+    if train is None or not train.keeps_approvals:
+        return None
+    if now < train.start:
+        message = f"the change is scheduled with train {train.name}, from {_local_time(inputs, train.start)}"
+        return waiting(reasons.SCHEDULE_NOT_STARTED, message, train.start)
+    return _check_time_left(inputs, {f"the time of train {train.name}": train.end}, None, now)
 
 
 def _window_missing(inputs: GateInput, kind: ChangeType) -> Verdict:

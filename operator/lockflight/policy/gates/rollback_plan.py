@@ -1,11 +1,11 @@
 """Gate RollbackPlan: the change says how to roll back, and this is possible."""
 
-from collections.abc import Sequence
 from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import RollbackPlan, Strategy
 from lockflight.policy.changes.back_out import back_out
+from lockflight.policy.changes.strategies import refuse_strategy, reversal_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
@@ -34,53 +34,18 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(reasons.NO_ROLLBACK_PLAN, f"{field} is missing: describe how to roll back")
     if not isinstance(inputs.snapshot.plan, Plan):
         return waiting(reasons.PLAN_MISSING, "it is not known yet what would be applied: see gate Binding")
-    return _check_strategy(inputs, plan, field, inputs.snapshot.plan.irreversible)
+    return _check_strategy(inputs, plan, field)
 
 
-def _check_strategy(inputs: GateInput, plan: RollbackPlan, field: str, irreversible: Sequence[str]) -> Verdict:
+def _check_strategy(inputs: GateInput, plan: RollbackPlan, field: str) -> Verdict:
     """Whether the strategy can take back this deployment. ``field`` names the rollback plan in messages."""
-    way = way_back(TargetHistory.of(inputs.snapshot), undoing={inputs.snapshot.promotion.metadata.uid})
-    first = not any(way.revisions.values())
-    match plan.strategy:
-        case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if irreversible:
-            return waiting(
-                reasons.IRREVERSIBLE,
-                f"{field} has strategy {plan.strategy}, which cannot roll back {', '.join(irreversible)} "
-                f"{_why_irreversible(inputs)}: use RollForward, Restore, or Manual",
-            )
-        case Strategy.HELM_ROLLBACK if first and not inputs.snapshot.revisions:
-            return waiting(
-                reasons.FIRST_DEPLOYMENT,
-                f"{field} has strategy HelmRollback, but nothing runs here yet: use Uninstall for a first deployment",
-            )
-        case Strategy.HELM_ROLLBACK if first:
-            return waiting(
-                reasons.NO_ROLLBACK_TARGET,
-                f"{field} has strategy HelmRollback, but Helm's history has no revision that was verified here: use "
-                "RollForward, Restore, or Manual",
-            )
-        case Strategy.HELM_ROLLBACK if way.obstacle is not None:
-            return waiting(
-                reasons.IRREVERSIBLE if way.irreversible else reasons.NO_ROLLBACK_TARGET,
-                f"{field} has strategy HelmRollback, which would return to what was last verified here, but "
-                f"{way.obstacle}: use RollForward, Restore, or Manual",
-            )
-        case Strategy.UNINSTALL if not first:
-            return waiting(
-                reasons.NOT_FIRST_DEPLOYMENT,
-                f"{field} has strategy Uninstall, which would remove the release that runs here: use HelmRollback",
-            )
-        case Strategy.ROLL_FORWARD | Strategy.RESTORE | Strategy.MANUAL if not plan.steps:
-            return waiting(
-                reasons.STEPS_MISSING,
-                f"{field} has no steps: describe in its field steps what people have to do for {plan.strategy}",
-            )
-        case _:
-            return passed(f"{plan.strategy}")
-
-
-def _why_irreversible(inputs: GateInput) -> str:
-    return "(a removal deletes Helm's history)" if inputs.removal else "(reversible: false)"
+    if plan.strategy not in (Strategy.HELM_ROLLBACK, Strategy.UNINSTALL) and not plan.steps:
+        return waiting(
+            reasons.STEPS_MISSING,
+            f"{field} has no steps: describe in its field steps what people have to do for {plan.strategy}",
+        )
+    others = map(reversal_of, inputs.snapshot.other_clusters)
+    return refuse_strategy(plan.strategy, field, reversal_of(inputs.snapshot), others) or passed(f"{plan.strategy}")
 
 
 def _blocked_rollback(inputs: GateInput) -> Verdict | None:

@@ -33,7 +33,7 @@ def appointment(
 
 def _train(change: ChangeRequest, release: Release | None, now: datetime) -> Entry | None:
     for row in release.status.trains if release else ():
-        if row.production_until > now:
+        if row.production_until > now and change.status.train is not None:
             return Entry(
                 EntryKind.PRODUCTION,
                 f"{row.calendar.replace('/', '.')}.{row.name}.production",

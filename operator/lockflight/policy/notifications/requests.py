@@ -22,6 +22,7 @@ from lockflight.policy.approvals.failures import describe_replacement, describe_
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.calendar.meetings import Meeting
 from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.asked import decide_by
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.emergency import describe_debt, open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import (
@@ -135,10 +136,10 @@ def _confirmation_requests(change: ChangeRequest, release: Release | None) -> It
 
 def _deciding_meeting(change: ChangeRequest, meetings: Iterable[Meeting]) -> Meeting | None:
     """The first meeting that has the change on its agenda, unless that is too late. Only normal changes wait for it."""
-    raised, schedule = change.metadata.creation_timestamp or _LONG_AGO, change.spec.schedule
+    raised, due = change.metadata.creation_timestamp or _LONG_AGO, decide_by(change)
     if change.spec.type is not ChangeType.NORMAL or owes_ratification(change):
         return None
-    in_time = (m for m in meetings if raised < m.submit_by and (schedule is None or m.at < schedule.end))
+    in_time = (m for m in meetings if raised < m.submit_by and (due is None or m.at < due))
     return min(in_time, key=lambda meeting: meeting.at, default=None)
 
 

@@ -14,14 +14,17 @@ from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.changes.change import (
     change_status,
     with_gates,
     with_impossible_rollback,
     with_impossible_schedule,
+    with_train,
 )
 from lockflight.policy.changes.emergency import Ratification
 from lockflight.policy.changes.risk import ACTIVITY_GATES, mark_activity_begun
+from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.changes.tickets import (
     MAX_READING_AGE,
     required_systems,
@@ -68,6 +71,9 @@ class ChangeInputs:
     """Whether the targets have the result of the self-test of the admission policies."""
     change_systems: Mapping[str, ChangeSystem] = field(default_factory=dict)
     """By name: the systems that its environments require or required."""
+    train: TrainWindow | None = None
+    reversals: Sequence[Reversal] = ()
+    """How it can be taken back in the targets that require a change, as far as Helm's history can be read."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +103,8 @@ def decide_change(inputs: ChangeInputs, now: datetime) -> ChangeDecision:
         freezes=inputs.overridden_freezes,
         calendars=[calendar for _, calendar in inputs.calendars],
         ratified=inputs.ratification,
+        train=inputs.train,
+        reversals=inputs.reversals,
     )
     change = inputs.change.with_fields(status=assessment.status)
     required, is_new = required_systems(inputs.environments.values()), inputs.change.status.phase is None
@@ -104,10 +112,15 @@ def decide_change(inputs: ChangeInputs, now: datetime) -> ChangeDecision:
     authorized = ChangeDecision(change.status, None)
     if inputs.targets is not None:
         authorized = decide_authorized(change, inputs.targets, now, self_tested=inputs.self_tested)
-    status = with_impossible_rollback(change, authorized.status, inputs.irreversible)
-    times = (assessment.retry_at, authorized.retry_at, inputs.next_debt_check)
+    status = authorized.status
+    if not inputs.reversals:
+        # This much is known without Helm's history.
+        status = with_impossible_rollback(change, status, inputs.irreversible)
+    status = with_train(change, with_impossible_schedule(change, status, inputs.calendars), inputs.train, now)
+    train_changes_at = status.train.approve_from or status.train.end if status.train else None
+    times = (assessment.retry_at, authorized.retry_at, inputs.next_debt_check, train_changes_at)
     return ChangeDecision(
-        with_impossible_schedule(change, status, inputs.calendars),
+        status,
         min(filter(None, times), default=None),
         needs_self_test=authorized.needs_self_test,
         lacks_plan=bool(inputs.problems),

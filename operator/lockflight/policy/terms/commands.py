@@ -8,12 +8,23 @@ def review_command(namespace: str, change: str, role: str = "ROLE") -> str:
     return f"lockflight -n {namespace} change review {change} --role {role} --outcome OUTCOME --summary SUMMARY"
 
 
-def create_change_command(stack: str, release: str, environment: str) -> str:
-    """The command that raises a normal change, with everything that the gates ask of one."""
-    return (
-        f"lockflight -n {stack} change create --release {release} --env {environment} --title TITLE --reason WHY "
-        "--assessment RISK --security-impact IMPACT --strategy HelmRollback"
+def create_change_command(stack: str, release: str, environment: str, strategy: str | None = None) -> str:
+    """The command that raises a normal change. Without a rollback ``strategy``, one that finds a possible one."""
+    options = (
+        f"--release {release} --env {environment} --title TITLE --reason WHY --assessment RISK --security-impact IMPACT"
     )
+    if strategy is None:
+        return f"lockflight -n {stack} change new {options}"
+    return f"lockflight -n {stack} change create {options} {_strategy_options(strategy)}"
+
+
+def edit_strategy_command(namespace: str, change: str, strategy: str) -> str:
+    """The command that gives a change another rollback strategy."""
+    return f"lockflight -n {namespace} change edit {change} {_strategy_options(strategy)}"
+
+
+def _strategy_options(strategy: str) -> str:
+    return f"--strategy {strategy}" + ("" if strategy in ("HelmRollback", "Uninstall") else " --step HOW")
 
 
 def create_release_command(stack: str, application: str = "APPLICATION") -> str:

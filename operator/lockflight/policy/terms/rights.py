@@ -52,8 +52,9 @@ class AssumedRights(Rights):
     """
 
     def may(self, question: Question) -> bool | None:
-        """True for a role by its name, false for everything else."""
-        return CANARY not in (question.verb, question.resource) and question.verb != "create"
+        """Without an answer: true for a role by its name, false for everything else."""
+        is_role = CANARY not in (question.verb, question.resource) and question.verb != "create"
+        return self.answers.get(question, is_role)
 
 
 ASSUMED_RIGHTS: Final = AssumedRights()

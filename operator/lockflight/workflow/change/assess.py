@@ -28,6 +28,8 @@ from lockflight.policy.changes.risk import (
     used_environments,
 )
 from lockflight.policy.changes.standard import PatternTarget
+from lockflight.policy.changes.strategies import Reversal
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import application_revisions, obsolete_helm_releases
 from lockflight.policy.environments.waves import (
     RecordedDeployment,
@@ -51,7 +53,7 @@ from lockflight.policy.plans.stand_ins import restore_secrets, scalars
 from lockflight.policy.plans.whole_difference import WholeChange, pack, room_for_plan, shortened
 from lockflight.policy.promotion.change_decision import ACTIVITY_RECHECK_INTERVAL, check_activity
 from lockflight.policy.promotion.obstacles import check_authorized
-from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, TargetPromotions
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest, stored_in_change, with_version
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlannedComponent, PlanProblem, Revision
@@ -102,6 +104,8 @@ class Assessment:
     """The objects that cannot be updated, in any cluster."""
     removals: tuple[Removal, ...] = ()
     """What it and its rollback remove, in any cluster."""
+    reversal: Reversal | None = None
+    """How it can be taken back; None if that is not known, or no change is required there."""
 
     @property
     def targets(self) -> tuple[PatternTarget, ...]:
@@ -254,6 +258,14 @@ async def _assess_target(  # noqa: PLR0913
         unhealthy=failed_watch_in(environment.metadata.name, release, ignored_promotions, earlier),
         rehearsed=rollback_rehearsals(release, possible_rehearsals(deps, release), tiers, tier),
     )
+    reversal = None
+    if effective.spec.change_control is not None and not isinstance(revisions, PlanProblem):
+        own, siblings = (
+            TargetPromotions.of(promotions_in(environment, promotions)),
+            deps.store.siblings(stack, application),
+        )
+        history = TargetHistory(environment.metadata.name, environment.metadata.uid, own, siblings, revisions)
+        reversal = Reversal.of(history, ignored_promotions, planned.plan.irreversible, removes=removes)
     return Assessment(
         environment=environment.metadata.name,
         application=application,
@@ -268,6 +280,7 @@ async def _assess_target(  # noqa: PLR0913
         revisions=running_revisions,
         removals=removals,
         immutable=immutable,
+        reversal=reversal,
     )
 
 

@@ -24,8 +24,15 @@ from lockflight.policy.terms.plan import PlanProblem
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change.assess import Assessment
 from lockflight.workflow.change.assess import assess as assess_target
-from lockflight.workflow.change.gather import irreversible_in, scheduled_changes, with_later_rollbacks, with_plans
+from lockflight.workflow.change.gather import (
+    irreversible_in,
+    reversals_in,
+    scheduled_changes,
+    with_later_rollbacks,
+    with_plans,
+)
 from lockflight.workflow.change.reconcile import change_is_finished, write_change
+from lockflight.workflow.change.train import train_of
 from lockflight.workflow.gather.rule_lookup import change_systems_of
 from lockflight.workflow.gather.rule_objects import ask_rights, critical_date_freezes
 from lockflight.workflow.gather.snapshot import effective_environment
@@ -96,6 +103,8 @@ async def gather_bulk_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         irreversible=irreversible_in(assessed, effective),
         change_systems=change_systems_of(deps, effective.values(), change),
         overridden_freezes=_overridden_freezes(deps, change, targets, deps.clock.now()),
+        train=train_of(deps, change),
+        reversals=reversals_in(assessed),
     )
 
 

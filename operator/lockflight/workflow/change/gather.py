@@ -12,6 +12,7 @@ from lockflight.api.changerequest import (
     ChangePlan,
     ChangeRequest,
     FreezeInSchedule,
+    Schedule,
     Use,
 )
 from lockflight.api.common import ChangeType
@@ -24,6 +25,7 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.context import known_failures
 from lockflight.policy.approvals.decisions import change_approvals, pattern_approvals
 from lockflight.policy.approvals.failures import replaced_failures
+from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.back_out import first_rollback
@@ -33,6 +35,7 @@ from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.override import change_is_exempt, freezes_to_override
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
+from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.settings import lower_environments_not_passed, unreachable_because
 from lockflight.policy.promotion.change_decision import ChangeInputs
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -50,6 +53,7 @@ from lockflight.workflow.change.coverage import covered_releases
 from lockflight.workflow.change.custody import summarize_custody
 from lockflight.workflow.change.debts import settle_debts
 from lockflight.workflow.change.scans import summarize_scans
+from lockflight.workflow.change.train import train_of
 from lockflight.workflow.gather import rule_objects, selftest
 from lockflight.workflow.gather.rule_lookup import change_systems_of
 from lockflight.workflow.gather.rule_objects import ask_rights, calendar_of, critical_date_freezes
@@ -76,7 +80,8 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
     planned, problems = await with_plans(
         deps, change, release, assessed, effective, unreachable_environments(deps, change, release), being_removed
     )
-    planned = _with_surroundings(deps, planned, release, effective, now)
+    train = train_of(deps, change)
+    planned = _with_surroundings(deps, planned, release, effective, train)
     planned = with_later_rollbacks(deps, planned, dict.fromkeys(change.spec.environments, release))
 
     delegations = tuple(d for namespace in dict.fromkeys((root, stack)) for d in deps.store.list(Delegation, namespace))
@@ -106,6 +111,8 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         next_debt_check=next_debt_check,
         targets=await gather_targets(deps, change),
         change_systems=change_systems_of(deps, effective.values(), change),
+        train=train,
+        reversals=reversals_in(assessed),
     )
 
 
@@ -208,6 +215,12 @@ def irreversible_in(
     return tuple(dict.fromkeys(name for plan in plans for name in plan.irreversible))
 
 
+def reversals_in(assessed: Mapping[str, EnvironmentAssessment | PlanProblem]) -> tuple[Reversal, ...]:
+    """How the deployment can be taken back in each cluster of the environments that require a change."""
+    known = (answer for answer in assessed.values() if isinstance(answer, EnvironmentAssessment))
+    return tuple(each.reversal for answer in known for each in answer.by_cluster.values() or (answer,) if each.reversal)
+
+
 def _with_last_known(
     plans: Iterable[ChangePlan],
     stored: Iterable[ChangePlan],
@@ -240,18 +253,22 @@ def _with_surroundings(
     change: ChangeRequest,
     release: Release | None,
     effective_environments: Mapping[str, EffectiveEnvironment],
-    now: datetime,
+    train: TrainWindow | None,
 ) -> ChangeRequest:
     """The change with its conflicts, the freezes in its schedule, and the environments that it has not passed."""
     missed: Sequence[str] = ()
     if release is not None and not change.spec.removes:
         environments = tuple(deps.store.list(Environment, change.metadata.namespace))
         missed = lower_environments_not_passed(release, change.spec.environments, environments)
-    targets = _targets_with_freezes(deps, change, release, effective_environments)
+    scheduled = change
+    if change.spec.schedule is None and train is not None and train.start < train.end:
+        window = Schedule(start=train.start, end=train.end)
+        scheduled = change.with_fields(spec=change.spec.with_fields(schedule=window))
+    targets = _targets_with_freezes(deps, scheduled, release, effective_environments)
     status = change.status.with_fields(
         not_passed=", ".join(missed)[:1024] or None,
-        freezes=_freezes_in_schedule(change, effective_environments, targets),
-        **_conflicts(deps, change, effective_environments, targets, now),
+        freezes=_freezes_in_schedule(scheduled, effective_environments, targets),
+        **_conflicts(deps, change, effective_environments, targets, deps.clock.now()),
     )
     return change.with_fields(status=status)
 
@@ -344,7 +361,7 @@ def _freezes_in_schedule(
 ) -> tuple[FreezeInSchedule, ...]:
     """The freezes that will hold the change during its schedule. Once it was used, they stay as they were."""
     if change.spec.schedule is None or change.status.used_by:
-        return change.status.freezes if change.spec.schedule is not None else ()
+        return change.status.freezes if change.status.used_by else ()
     return freezes_in_schedule(change, targets, partial(_is_exempt, change, effective_environments))[:64]
 
 

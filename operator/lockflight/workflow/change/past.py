@@ -1,16 +1,14 @@
-"""Write into a change what its approvers have to know besides the plan: its history, and its train."""
+"""Write into a change what its approvers have to know besides the plan: its history."""
 
 from collections.abc import Iterator, Sequence
 
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
-from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment
-from lockflight.api.history import ChangeTrain, EventType, HistoryEvent
+from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.lasting import rejection_subject
-from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.changes.past import (
     Past,
     decision_events,
@@ -19,18 +17,15 @@ from lockflight.policy.changes.past import (
     releases_of,
     subjects_of,
 )
-from lockflight.policy.terms.versions import version_order
 from lockflight.ports.errors import PortError
 from lockflight.workflow.change.context import records_of
-from lockflight.workflow.gather.rule_lookup import calendar_of
-from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import truncate
 
 
 async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
-    """``status``, the next one of the change, with history and train. An outage of the archive holds nothing up."""
+    """``status``, the next one of the change, with its history. An outage of the archive holds nothing up."""
     is_misplaced = change.spec.releases and change.metadata.namespace != deps.options.root_namespace
     if is_misplaced or change.spec.unauthorized is not None:
         # A bulk change in a stack must not learn about other stacks.
@@ -44,8 +39,7 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
     except PortError as error:
         problem = truncate(f"the audit trail cannot be read: {error}", 512)
     history = _past(deps, change, releases).history(planned, recorded).with_fields(incomplete=problem)
-    train = min(_trains(deps, planned, releases), key=lambda each: each.start, default=None)
-    return status.with_fields(history=history, train=train)
+    return status.with_fields(history=history)
 
 
 async def _needs_trail(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> bool:
@@ -134,26 +128,3 @@ def _related_changes(deps: Deps, change: ChangeRequest) -> Iterator[ChangeReques
         is_related = each.metadata.uid != change.metadata.uid and not subjects.isdisjoint(subjects_of(each))
         if is_related and (other := store.get(ChangeRequest, each.metadata.namespace, each.metadata.name)):
             yield other
-
-
-def _trains(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Iterator[ChangeTrain]:
-    """The trains that gate Cadence makes the releases wait for."""
-    spec = change.spec
-    if spec.type is not ChangeType.NORMAL or spec.hotfix is not None or spec.removes or change.status.used_by:
-        return
-    for release in (each for each in releases if each.status.trains):
-        stack, trains = release.metadata.namespace, {each.calendar: each for each in release.status.trains}
-        for environment in filter(None, (deps.store.get(Environment, stack, name) for name in spec.environments)):
-            calendar = calendar_of(deps, stack, effective_environment(deps, environment))
-            train = trains.get(calendar_key(calendar)) if calendar else None
-            if train is None or environment.spec.tier not in (Tier.UAT, Tier.PRODUCTION):
-                continue
-            if not _goes_back(release, environment):
-                is_production = environment.spec.tier is Tier.PRODUCTION
-                yield ChangeTrain(name=train.name, start=train.production if is_production else train.candidate)
-
-
-def _goes_back(release: Release, environment: Environment) -> bool:
-    """A rollback needs no train."""
-    running = (each for each in environment.status.targets if each.application == release.spec.application)
-    return any(version_order(each.version) > version_order(release.spec.version) for each in running)
