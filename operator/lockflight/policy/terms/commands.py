@@ -15,16 +15,16 @@ def create_change_command(stack: str, release: str, environment: str, strategy: 
     )
     if strategy is None:
         return f"lockflight -n {stack} change new {options}"
-    return f"lockflight -n {stack} change create {options} {_strategy_options(strategy)}"
+    return f"lockflight -n {stack} change create {options} --strategy {strategy}" + _step_option(strategy)
 
 
 def edit_strategy_command(namespace: str, change: str, strategy: str) -> str:
     """The command that gives a change another rollback strategy."""
-    return f"lockflight -n {namespace} change edit {change} {_strategy_options(strategy)}"
+    return f"lockflight -n {namespace} change edit {change} --strategy {strategy}" + _step_option(strategy)
 
 
-def _strategy_options(strategy: str) -> str:
-    return f"--strategy {strategy}" + ("" if strategy in ("HelmRollback", "Uninstall") else " --step HOW")
+def _step_option(strategy: str) -> str:
+    return "" if strategy in ("HelmRollback", "Uninstall") else " --step HOW"
 
 
 def create_release_command(stack: str, application: str = "APPLICATION") -> str:
