@@ -65,7 +65,8 @@ def assign_train(release: Release, calendar: ReleaseCalendar, now: datetime) -> 
 
 def _return_to_missed(calendar_trains: Trains, calendar: ReleaseCalendar, row: Boarded, now: datetime) -> Boarded:
     """The train that the release missed last, if that was moved and has time left; otherwise ``row``."""
-    if not row.missed or calendar_trains.moved_to(row.missed[-1]) is None:
+    # Earlier versions wrote no missedAt. Their releases stay where they are, so that an upgrade starts nothing.
+    if not row.missed or row.missed_at is None or calendar_trains.moved_to(row.missed[-1]) is None:
         return row
     train, missed = calendar_trains.find_train(row.missed[-1], row.production), row.missed[:-1]
     # After a change of the cadence, a later train may have that name.

@@ -86,6 +86,8 @@ def test_a_train_that_is_moved_after_its_time_gets_back_only_what_missed_it() ->
     assert assign_train(left, calendar(**moved()), back.production_until).row.name == "2027.01"
     later = mine.with_fields(status=mine.status.with_fields(trains=(missed.with_fields(missed=()),)))
     assert assign_train(later, calendar(**moved()), after).row.name == "2027.01"
+    before_upgrade = mine.with_fields(status=mine.status.with_fields(trains=(missed.with_fields(missed_at=None),)))
+    assert assign_train(before_upgrade, calendar(**moved()), after).row.name == "2027.01"
 
 
 def test_past_trains_keep_their_names_when_the_cadence_changes() -> None:
