@@ -68,6 +68,44 @@ def check_go(chunks: Iterable[str]) -> Outcome:
     return Outcome.UNFINISHED if running else Outcome.CLEAN
 
 
+def check_robot(chunks: Iterable[str]) -> Outcome:
+    """Suites and tests count. Keywords do not, because a test can expect one to fail, or try it again."""
+    stream = JsonStream(chunks)
+    statuses = {status for _ in stream.members(("suite",)) for status in _robot_statuses(stream)}
+    stream.finish()
+    if "FAIL" in statuses:
+        return Outcome.FAILED
+    return Outcome.CLEAN if statuses & {"PASS", "SKIP"} else Outcome.UNFINISHED
+
+
+def _robot_statuses(stream: JsonStream) -> Iterable[str]:
+    for key in stream.members(("status", "teardown", "tests", "suites")):
+        if key == "status":
+            yield str(stream.read())
+        elif key == "teardown":
+            yield _status_of(stream)
+        else:
+            for _ in stream.items():
+                yield from _robot_statuses(stream) if key == "suites" else [_status_of(stream)]
+
+
+def _status_of(stream: JsonStream) -> str:
+    return str(member(stream.read({"status": None}), "status"))
+
+
+def check_ctest(chunks: Iterable[str]) -> Outcome:
+    """A test that did not run has failed, unless it was disabled or skipped."""
+    rest, lacks_excuse, has_finished = "", False, False
+    for chunk in chunks:
+        text, end = rest + chunk, 0
+        for sign in _CTEST_SIGNS.finditer(text):
+            if sign["failed"] or (lacks_excuse and not sign["excuse"]):
+                return Outcome.FAILED
+            lacks_excuse, has_finished, end = bool(sign["not_run"]), bool(sign["finished"]), sign.end()
+        rest = text[end:][-_MAX_LINE:]
+    return Outcome.CLEAN if has_finished else Outcome.UNFINISHED
+
+
 def check_tap(chunks: Iterable[str]) -> Outcome:
     """TAP has to have as many results as it plans. Those of subtests are indented."""
     planned, results = None, 0
@@ -89,6 +127,10 @@ def _line_beginnings(chunks: Iterable[str]) -> Iterable[str]:
 
 
 _MAX_LINE: Final = 4096
+_CTEST_SIGNS: Final = re.compile(
+    r'<Test Status="(?:(?P<failed>failed)|(?P<not_run>notrun))"|</Test>|(?P<finished></Site>)'
+    r'|(?P<excuse>name="Completion Status">\s*<Value>(?:Disabled|SKIP_))'
+)
 _NOT_ZERO: Final = "[1-9]"
 _NOT_EMPTY: Final = r"\[\s*[^\s\]]"
 
@@ -113,18 +155,19 @@ RSPEC: Final = _by_signs(
     _json(failure_count="0"),
 )
 DART: Final = _by_signs(_json(success="false", result='"(?:failure|error)"'), _json(success="true"))
-ROBOT: Final = _by_signs(_json(status='"FAIL"'), _json(status='"PASS"'))
-ALLURE_XML: Final = _by_signs(r"""\sstatus=["'](?:failed|broken)""", r"</(?:\w+:)?test-suite>")
-CPPUNIT: Final = _by_signs(r"<FailedTests>\s*<\w", "</TestRun>")
+ALLURE_XML: Final = _by_signs(
+    r"""<(?:\w+:)?test-case\b[^<]*\sstatus=["'](?:failed|broken)""", r"</(?:\w+:)?test-suite>"
+)
+CPPUNIT: Final = _by_signs(r"<(?:Failed|Error)Tests>\s*<\w|<(?:Errors|Failures|FailuresTotal)>\s*[1-9]", "</TestRun>")
 BOOST: Final = _by_signs(r"<(?:Error|FatalError|Exception)\b", "</TestLog>")
 CATCH2: Final = _by_signs(r'<OverallResult success="false"|\sfailures="[1-9]', "</Catch")
-CTEST: Final = _by_signs(r'<Test Status="(?:failed|notrun)"', "</Site>")
 
 # Only SARIF says which findings fail a scan, so in these any finding counts.
 TRIVY: Final = _by_signs(_json(Severity="", Vulnerabilities=_NOT_EMPTY))
 GRYPE: Final = _by_signs(_json(matches=_NOT_EMPTY))
-SEMGREP: Final = _by_signs(_json(results=_NOT_EMPTY, errors=_NOT_EMPTY))
+SEMGREP: Final = _by_signs(_json(results=_NOT_EMPTY, level='"error"'))
 SNYK: Final = _by_signs(_json(vulnerabilities=_NOT_EMPTY, ok="false"))
 CHECKSTYLE: Final = _by_signs(r"<(?:error|exception)\b", r"</checkstyle>|<checkstyle\b[^>]*/>")
-SPOTBUGS: Final = _by_signs(r"<(?:BugInstance|Error)[\s>]", "</BugCollection>")
+# Maven's plugin always writes an element Error, which is empty if there was none.
+SPOTBUGS: Final = _by_signs(r"<BugInstance[\s>]|<Error>\s*(?:<\w|[^\s<])", "</BugCollection>")
 PMD: Final = _by_signs(r"<(?:violation|error|configerror)\b", r"</pmd>|<pmd\b[^>]*/>")

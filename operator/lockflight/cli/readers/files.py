@@ -4,7 +4,6 @@ import hashlib
 import os
 import re
 import shlex
-import zipfile
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import Final, NoReturn
 
 from lockflight.cli.readers import gatling, kinds, xml_stream
+from lockflight.cli.readers.archives import may_contain_reports
 from lockflight.cli.readers.companions import Outcome
 from lockflight.cli.readers.dotnet import NUnit, XUnit
 from lockflight.cli.readers.jmeter import JMeter
@@ -22,7 +22,7 @@ from lockflight.cli.readers.kinds import Format as Format
 from lockflight.cli.readers.kinds import Kind, kind_of, root_of
 from lockflight.cli.readers.robot import Robot
 from lockflight.cli.readers.sarif import count_findings
-from lockflight.cli.readers.suspects import is_truncated_json, suspicion
+from lockflight.cli.readers.suspects import DATA, TABLES, is_truncated_json, suspicion
 from lockflight.cli.readers.text import OtherFormatError, ReportError, decode, quote
 from lockflight.cli.readers.totals import NO_TESTS, Totals
 from lockflight.cli.readers.trx import Trx
@@ -55,14 +55,13 @@ _READ: Final = {
 _OPTIONS: Final = {Format.TESTS: "--junit", Format.SARIF: "--sarif"}
 _ONLY_REPORTS: Final = {Format.TESTS: (".trx", ".jtl", ".tap"), Format.SARIF: Format.SARIF.value}
 """Suffixes that no other file has."""
-_TABLES: Final = (".csv", ".tsv")
-_DATA: Final = (".xml", ".json", ".jsonl", ".ndjson", *_TABLES)
-"""Suffixes of files that may be a report of an unknown kind."""
 _LOGS: Final = (".log", "-output.txt")
 """What a test prints is no report, even if it is TAP."""
-_COMPRESSED: Final = re.compile(r"\.(?:xml|jsonl?|ndjson|[ct]sv|trx|jtl|tap|sarif)\.(?:gz|bz2|xz|zst|zip)$")
-_ARCHIVE: Final = re.compile(r"\.(?:zip|7z|rar|tgz|tbz2|txz|tar(?:\.(?:gz|bz2|xz|zst))?)$")
-_IN_ARCHIVES: Final = (*_DATA, *chain.from_iterable(_ONLY_REPORTS.values()), "simulation.log")
+_NO_RESULTS: Final = re.compile(
+    r"(?:(?:coverage|final|lcov|environment|env|executor|categories|config|settings|manifest|metadata|cache|cookies"
+    r"|fixtures?|data|users|downloads?|console|browser|network|logs?|stderr|warnings|timings|durations)[-_.\d]*)+"
+)
+"""Names, without the suffix, under which an empty file is not taken for the report of a run that crashed."""
 _TEST_DATA: Final = re.compile(r"/(?:(?:test-)?classes|resources/(?:main|test))/|/[0-9a-f-]{36}-attachment\.\w+$")
 """Where Maven and Gradle copy the data of a project, and Allure keeps what a test attaches."""
 
@@ -299,7 +298,7 @@ def _is_report(path: Path, formats: Collection[Format], *, is_test_data: bool) -
             msg = "it is not a regular file"
             raise ReportError(msg)
         return has_the_name or is_xml
-    if not is_test_data and (_COMPRESSED.search(name) or (_ARCHIVE.search(name) and _may_contain_reports(path))):
+    if not is_test_data and may_contain_reports(path, formats):
         msg = "it is compressed, and may be a report: unpack it"
         raise _SuspectError(msg)
     if name == "simulation.log" and Format.TESTS in formats:
@@ -310,9 +309,9 @@ def _is_report(path: Path, formats: Collection[Format], *, is_test_data: bool) -
         return True
     if kind is not None:
         return kind.family in formats and not (kind.advice and name.endswith(_LOGS))
-    if not head and not is_test_data:
+    if not head and not is_test_data and not _NO_RESULTS.fullmatch(path.stem.lower()):
         # Tools create their report when they start, and write it when they end.
-        return name.endswith((".json", ".jsonl", ".ndjson")) or (name.endswith(_TABLES) and Format.TESTS in formats)
+        return name.endswith((".json", ".jsonl", ".ndjson")) or (name.endswith(TABLES) and Format.TESTS in formats)
     if not is_test_data:
         _refuse_if_suspect(path, formats)
     return False
@@ -324,26 +323,11 @@ def _refuse_if_suspect(path: Path, formats: Collection[Format]) -> None:
     if name.endswith(".json") and is_truncated_json(_text(path)):
         msg = "it is truncated JSON, and may be the report of a run that was aborted"
         raise ReportError(msg)
-    if name.endswith(_DATA):
+    if name.endswith(DATA):
         text = _text(path)
-        if reason := suspicion(next(text, ""), text, formats, is_table=name.endswith(_TABLES)):
+        if reason := suspicion(next(text, ""), text, formats, is_table=name.endswith(TABLES)):
             msg = f"it may be a report ({reason}), but {_unknown(formats)}"
             raise _SuspectError(msg)
-
-
-def _may_contain_reports(archive: Path) -> bool:
-    """Nothing is unpacked, so only a ZIP file, which lists its names, can show that it has none."""
-    if not archive.name.lower().endswith(".zip") or archive.stat().st_size > MAX_BYTES:
-        return True
-    try:
-        with zipfile.ZipFile(archive) as opened:
-            names = [name.lower() for name in opened.namelist()]
-    except (zipfile.BadZipFile, NotImplementedError, ValueError):
-        return archive.name != "trace.zip"
-    if any(name.endswith(".trace") and "/" not in name for name in names):
-        # A trace of Playwright has what the browser loaded.
-        names = [name for name in names if not name.startswith("resources/")]
-    return any(name.endswith(_IN_ARCHIVES) or _COMPRESSED.search(name) or _ARCHIVE.search(name) for name in names)
 
 
 def _text(path: Path) -> Iterator[str]:

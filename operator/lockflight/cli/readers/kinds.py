@@ -130,7 +130,10 @@ _KINDS: Final = (
     K6_MEASUREMENTS,
     _tests("Locust's statistics", _JUNIT, '^"?Type"?,"?Name"?,"?Request Count'),
     _tests(
-        "Robot Framework's JSON", "use its output.xml", r'^\{\s*"generator"\s*:\s*"R[oe]bot ', check=companions.ROBOT
+        "Robot Framework's JSON",
+        "use its output.xml",
+        r'^\{\s*"generator"\s*:\s*"R[oe]bot ',
+        check=companions.check_robot,
     ),
     _tests(
         "Cucumber's messages",
@@ -138,7 +141,14 @@ _KINDS: Final = (
         "{meta protocolVersion implementation",
         check=companions.CUCUMBER,
     ),
-    _tests("the JSON of go test", "use gotestsum --junitfile FILE", "{Action Package", check=companions.check_go),
+    _tests(
+        "the JSON of go test",
+        "use gotestsum --junitfile FILE",
+        "{Action Package",
+        "{Action ImportPath",
+        r'^\{(?:"Time":"[^"]*",)?"Action":"(?:start|run|output|pass|fail|skip)"',
+        check=companions.check_go,
+    ),
     _tests("the JSON of Jest or Vitest", _JUNIT, "{numFailedTests", check=companions.JEST),
     _tests("Mocha's JSON", _JUNIT, "{stats passes failures pending", check=companions.MOCHA),
     _tests("Playwright's JSON", "use --reporter=junit", "{config rootDir suites", check=companions.PLAYWRIGHT),
@@ -150,7 +160,9 @@ _KINDS: Final = (
         check=companions.PYTEST,
     ),
     _tests("CTRF", _JUNIT, "{results tool summary tests passed failed other", check=companions.CTRF),
-    _tests("RSpec's JSON", _JUNIT, "{examples summary_line", check=companions.RSPEC),
+    _tests(
+        "RSpec's JSON", _JUNIT, "{examples summary_line", "{examples full_description file_path", check=companions.RSPEC
+    ),
     _tests("Dart's JSON", _JUNIT, "{protocolVersion runnerVersion", check=companions.DART),
     _tests(
         "a result of Allure", _JUNIT, "{uuid historyId", "{uuid befores", "{uuid afters", check=companions.check_allure
@@ -159,7 +171,10 @@ _KINDS: Final = (
     _tests("Boost.Test's XML", "use --log_format=JUNIT", r"<TestLog\b", check=companions.BOOST),
     _tests("Catch2's XML", "use --reporter junit", r"<Catch(?:2TestRun)?\b", check=companions.CATCH2),
     _tests(
-        "CTest's XML for CDash", "use ctest --output-junit FILE", r"<Site\b[^>]*>\s*<Testing>", check=companions.CTEST
+        "CTest's XML for CDash",
+        "use ctest --output-junit FILE",
+        r"<Site\b[^>]*>\s*<Testing>",
+        check=companions.check_ctest,
     ),
     _scan(
         "Trivy's JSON",
@@ -177,7 +192,13 @@ _KINDS: Final = (
         check=companions.GRYPE,
     ),
     _scan("Semgrep's JSON", "use semgrep --sarif", "{results errors paths scanned", check=companions.SEMGREP),
-    _scan("Snyk's JSON", "use snyk --sarif-file-output=FILE", "{vulnerabilities packageManager", check=companions.SNYK),
+    _scan(
+        "Snyk's JSON",
+        "use snyk --sarif-file-output=FILE",
+        "{vulnerabilities packageManager",
+        "[vulnerabilities packageManager",
+        check=companions.SNYK,
+    ),
     _scan("a report of ZAP", _SARIF, r"<OWASPZAPReport\b", "{@version @generated site"),
     _scan("Checkstyle's XML", _SARIF, r"<checkstyle\b", check=companions.CHECKSTYLE),
     _scan("the XML of SpotBugs", _SARIF, r"<BugCollection\b", check=companions.SPOTBUGS),

@@ -13,6 +13,9 @@ from lockflight.cli.readers.json_stream import JsonStream
 from lockflight.cli.readers.kinds import Format, root_of
 from lockflight.cli.readers.text import ReportError, overlapping, quote
 
+TABLES: Final = (".csv", ".tsv")
+DATA: Final = (".xml", ".json", ".jsonl", ".ndjson", *TABLES)
+"""Suffixes of files that may be a report of an unknown kind."""
 _ROOTS: Final = {
     Format.TESTS: re.compile(r"test(?!.?data)|result|suite"),
     Format.SARIF: re.compile(r"scan|lint|result|issue|finding|violation|problem"),
@@ -31,6 +34,7 @@ _STATEMENTS: Final = {
         r"""(?:success(?:ful)?|succeeded|\bok|\bpass)"?\s{0,9}[:=>]\s{0,9}["']?false\b""",
         r"""error(?:s|[_-]?count)"?\s{0,9}[:=>]\s{0,9}["']?[1-9]""",
         r'"result"\s{0,9}:\s{0,9}false\b',
+        r'"action"\s{0,9}:\s{0,9}"(?:build-)?fail"',
         r"<error[\s>]",
     ),
     Format.SARIF: (),

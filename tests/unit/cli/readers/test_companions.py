@@ -1,5 +1,7 @@
 """The files that tools put beside their reports."""
 
+import gzip
+import shutil
 from pathlib import Path
 
 import pytest
@@ -34,6 +36,34 @@ COMPANIONS = [
     ('{"vulnerabilities":[@],"packageManager":"npm"}', "", "{}"),
     ("<checkstyle>@</checkstyle>", "", "<error/>"),
     ("<BugCollection><Errors/>@</BugCollection>", "", "<BugInstance />"),
+    ('{"Action":"start"}\n{"Action":"@"}', "pass", "fail"),
+    ('{"ImportPath":"a","Action":"@"}', "build-output", "build-fail"),
+    (
+        '{"examples":[{"file_path":"a","full_description":"' + "a" * 300_000 + '"}],"summary":{"failure_count":@}}',
+        "0",
+        "1",
+    ),
+    (
+        '{"generator":"Robot 7","suite":{"suites":[{"tests":[{"body":[{"status":"FAIL"}],"status":"@"}]}]}}',
+        "PASS",
+        "FAIL",
+    ),
+    ('{"generator":"Robot 7","suite":{"teardown":{"status":"@"},"status":"PASS"}}', "PASS", "FAIL"),
+    (
+        '<test-suite xmlns="allure"><test-case status="@"><step status="failed"/></test-case></test-suite>',
+        "passed",
+        "failed",
+    ),
+    ("<TestRun><FailedTests/><Statistics><Errors>@</Errors></Statistics></TestRun>", "0", "1"),
+    (
+        '<Site><Testing><Test Status="notrun"><NamedMeasurement name="Completion Status">\n<Value>@</Value>'
+        "</NamedMeasurement></Test></Testing></Site>",
+        "Disabled",
+        "Unable to find executable",
+    ),
+    ('{"results":[],"errors":[{"level":"@"}],"paths":{"scanned":[]}}', "warn", "error"),
+    ('[{"vulnerabilities":[@],"packageManager":"npm"}]', "", "{}"),
+    ("<BugCollection><Error>@</Error></BugCollection>", "", "<AnalysisError/>"),
     ("<pmd>@</pmd>", "", "<violation/>"),
 ]
 
@@ -103,3 +133,31 @@ def test_the_advice_names_a_folder_only_if_that_hides_no_result():
         verdict({"data/z.xml": JUNIT})
     with pytest.raises(ReportError, match=r"it is empty(?!.*--ignore-report)"):
         verdict({"data/z.xml": ""})
+
+
+def test_a_failure_of_go_test_is_seen_after_other_output():
+    with pytest.raises(ReportError, match="action fail"):
+        verdict({"junit.xml": JUNIT, "go.json": 'go: downloading a\n{"Action":"fail","Package":"a"}'})
+
+
+def test_an_empty_file_is_ignored_only_if_its_name_shows_that_it_is_no_report():
+    assert verdict({"junit.xml": JUNIT, "coverage-final.json": "", "data.csv": ""}).passed
+    with pytest.raises(ReportError, match="it is empty"):
+        verdict({"data-tests.json": ""})
+
+
+@pytest.mark.parametrize("packing", ["zip", "tar", "gztar", "bztar", "xztar", "gzip"])
+@pytest.mark.parametrize("report", [JUNIT, DATA, "", '{"a": ['])
+def test_an_archive_is_judged_by_its_content(packing, report):
+    def with_archive(text):
+        Path("a.json").write_text(text)
+        if packing == "gzip":
+            Path("out/a.json.gz").write_bytes(gzip.compress(text.encode()))
+        else:
+            shutil.make_archive("out/a", packing, ".", "a.json")
+        return verdict({})
+
+    verdict({"junit.xml": JUNIT})
+    assert with_archive('{"name": "app"}').passed
+    with pytest.raises(ReportError, match="unpack it"):
+        with_archive(report)
