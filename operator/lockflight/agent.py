@@ -21,7 +21,7 @@ from pydantic_settings import BaseSettings, SettingsConfigDict
 from yarl import URL
 
 from lockflight.adapters import network
-from lockflight.adapters.api_client import KubeClient, KubeconfigConfiguration, api_client, read_configuration
+from lockflight.adapters.api_client import KubeClient, KubeconfigConfiguration, api_client, service_configuration
 from lockflight.adapters.cluster_tokens import read_stored
 from lockflight.adapters.tunnel import (
     ANSWER_HEADERS,
@@ -192,7 +192,7 @@ class Agent:
 
 
 async def _run(settings: AgentSettings) -> None:
-    kube = await read_configuration(None)
+    kube = await service_configuration(None)
     context = network.new_tls_context(
         await asyncio.to_thread(Path(kube.ssl_ca_cert).read_bytes) if kube.ssl_ca_cert else b""
     )

@@ -18,6 +18,7 @@ from kubernetes.aio.client import ApiClient, Configuration
 
 from lockflight.adapters import network
 from lockflight.adapters.kube_middleware import KubeMiddleware
+from lockflight.adapters.kubeconfig_files import load_kubeconfig
 from lockflight.api.schema import read_json
 from lockflight.policy.access.api_answers import NO_ANSWER, Failure, Meaning, pause_before_retry, read_failure
 from lockflight.policy.plans.values_file import write_values_file
@@ -404,13 +405,36 @@ class KubeClient:
             raise UnreachableError(msg)
 
 
-async def read_configuration(kubeconfig: str | None) -> Configuration:
+async def service_configuration(kubeconfig: str | None) -> Configuration:
     """Address and credentials from a kubeconfig, ``KUBECONFIG``, or the pod's service account. Raises PortError."""
-    configuration: Configuration
+    return await _configuration(kubeconfig, _like_kubectl)
+
+
+async def read_configuration(kubeconfig: str | None) -> Configuration:
+    """The same for other programs: the credentials are in the fields of the result, which can be copied.
+
+    The Kubernetes library reads the kubeconfig for this, and ignores some fields, such as ``as``.
+    """
+    return await _configuration(kubeconfig, _like_the_library)
+
+
+async def _like_kubectl(files: str) -> Configuration:
+    return KubeconfigConfiguration(await KubeMiddleware.log_in(load_kubeconfig(files)))
+
+
+async def _like_the_library(files: str) -> Configuration:
+    configuration = Configuration(connection_pool_maxsize=_CONNECTIONS)
+    await kube_config.load_kube_config_from_dict(  # type: ignore[no-untyped-call]
+        load_kubeconfig(files).document, client_configuration=configuration
+    )
+    return configuration
+
+
+async def _configuration(kubeconfig: str | None, read: Callable[[str], Awaitable[Configuration]]) -> Configuration:
     path = kubeconfig or os.environ.get("KUBECONFIG")
     try:
         if path:
-            configuration = KubeconfigConfiguration(await KubeMiddleware.log_in_service(path))
+            configuration = await read(path)
         else:
             configuration = Configuration(connection_pool_maxsize=_CONNECTIONS)
             kube_config.load_incluster_config(configuration)  # type: ignore[no-untyped-call]
@@ -450,7 +474,7 @@ def _route(configuration: Configuration) -> None:
 
 
 async def _api_client(kubeconfig: str | None) -> ApiClient:
-    return api_client(await read_configuration(kubeconfig))
+    return api_client(await service_configuration(kubeconfig))
 
 
 def parse_answer(text: bytes) -> dict[str, Any]:

@@ -12,8 +12,10 @@ import yaml
 from kubernetes.aio.config import incluster_config
 
 from lockflight.adapters.api_client import KubeClient, api_address, items_of
+from lockflight.adapters.kubeconfig_files import KubeconfigFileError, load_kubeconfig
 from lockflight.adapters.network import NO_WAY_OUT, go_environment, proxy_for
 from lockflight.adapters.process import run
+from lockflight.policy.access.kube_context import IMPERSONATION_DETAILS
 from lockflight.policy.plans.cluster_scoped import ClusterKinds, resource_name
 from lockflight.policy.plans.manifests import ManifestError, read_manifest
 from lockflight.policy.plans.yaml import Budget
@@ -43,7 +45,8 @@ class HelmEnvironment:
         """Where Helm looks for plugins."""
         for folder in (self._home, self.scratch):
             folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        self._kubeconfig = kubeconfig or os.environ.get("KUBECONFIG") or self._from_pod()
+        files = kubeconfig or os.environ.get("KUBECONFIG")
+        self._kubeconfig = self._for_deployers(files) if files else self._from_pod()
 
     @property
     def registry_credentials(self) -> Path:
@@ -80,11 +83,21 @@ class HelmEnvironment:
             only = {"HTTP_PROXY": NO_WAY_OUT, "HTTPS_PROXY": proxy_for(self._server) or "", "NO_PROXY": ""}
         return {**self.offline(), **only, "KUBECONFIG": self._kubeconfig}
 
+    def _for_deployers(self, files: str) -> str:
+        """Helm replaces only the field ``as``, so it would give the operator's groups to every deployer."""
+        try:
+            kubeconfig = load_kubeconfig(files)
+        except KubeconfigFileError:
+            # Charts are also rendered without a cluster. The operator does not start with such a file.
+            return files
+        if not any(kubeconfig.user.get(name) for name in IMPERSONATION_DETAILS):
+            return files
+        user = {name: value for name, value in kubeconfig.user.items() if name not in IMPERSONATION_DETAILS}
+        return self._write({**kubeconfig.document, "users": [{**kubeconfig.document["users"][0], "user": user}]})
+
     def _from_pod(self) -> str:
         """Write the pod's credentials as a kubeconfig, because without one Helm ignores impersonation."""
         config = {
-            "apiVersion": "v1",
-            "kind": "Config",
             "current-context": "pod",
             "contexts": [{"name": "pod", "context": {"cluster": "pod", "user": "pod"}}],
             "clusters": [
@@ -99,9 +112,13 @@ class HelmEnvironment:
             # A path instead of the token, which is rotated.
             "users": [{"name": "pod", "user": {"tokenFile": incluster_config.SERVICE_TOKEN_FILENAME}}],
         }
+        return self._write(config)
+
+    def _write(self, config: Mapping[str, Any]) -> str:
         path = self._home / "kubeconfig"
-        path.write_text(yaml.safe_dump(config))
+        path.touch()
         path.chmod(0o600)
+        path.write_text(yaml.safe_dump({"apiVersion": "v1", "kind": "Config", **config}))
         return str(path)
 
 

@@ -10,8 +10,8 @@ import aiohttp
 from yarl import URL
 
 from lockflight.adapters.kube_credentials import Credentials, Proof
-from lockflight.adapters.kubeconfig_files import Kubeconfig, load_kubeconfig
-from lockflight.policy.access.kube_context import IMPERSONATION_DETAILS, FieldError
+from lockflight.adapters.kubeconfig_files import Kubeconfig
+from lockflight.policy.access.kube_context import FieldError
 from lockflight.ports.errors import PortError
 
 
@@ -36,18 +36,6 @@ class KubeMiddleware:
             raise FieldError(msg)
         return cls(credentials)
 
-    @classmethod
-    async def log_in_service(cls, files: str) -> "KubeMiddleware":
-        """The same for the operator and the other services, with a list like KUBECONFIG."""
-        kubeconfig = load_kubeconfig(files)
-        if details := [name for name in IMPERSONATION_DETAILS if kubeconfig.user.get(name)]:
-            msg = (
-                f"{details[0]} is not allowed for Lockflight's services, because helm would give it to every "
-                "deployer: remove it, and grant the rights to the user that the field as names"
-            )
-            raise FieldError(msg)
-        return await cls.log_in(kubeconfig)
-
     async def proof(self, refused: Proof | None = None) -> Proof:
         """Valid credentials; if possible, others than the refused ones. Raises PortError."""
         is_renewing = self._renewal is not None and not self._renewal.done()
@@ -61,6 +49,10 @@ class KubeMiddleware:
     async def __call__(self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType) -> aiohttp.ClientResponse:
         """A request with credentials of its own gets nothing of the kubeconfig's user."""
         context = self.credentials.context
+        if _origin(request.url) != _origin(URL(context.server)):
+            # Kopf follows redirects, and each of them comes through here.
+            msg = f"{context.server} redirects to another address, which is not followed"
+            raise aiohttp.ClientConnectionError(msg)
         request.server_hostname = context.server_name or None
         if not context.allows_compression:
             request.headers["Accept-Encoding"] = "identity"
@@ -104,3 +96,7 @@ class KubeMiddleware:
         request.update_proxy(URL(proxy) if proxy else None, None, None)
         # aiohttp has no setter. It keeps connections apart by this, so none with an old certificate is used again.
         request._ssl = tls  # noqa: SLF001
+
+
+def _origin(url: URL) -> tuple[str, str | None, int | None]:
+    return url.scheme, url.host, url.port

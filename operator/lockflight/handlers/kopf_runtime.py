@@ -14,6 +14,7 @@ from kopf._core.engines.peering import Identity
 from lockflight.adapters import network
 from lockflight.adapters.api_client import api_address
 from lockflight.adapters.kube_middleware import KubeMiddleware
+from lockflight.adapters.kubeconfig_files import load_kubeconfig
 from lockflight.api.schema import is_shallow, read_json
 
 # HTTP session for Kopf that can read every object the API server can store.
@@ -97,7 +98,7 @@ _CLIENT_TIMEOUT = 310
 async def log_in(**kwargs: object) -> Session | None:
     """The credentials of the operator. Called again when the API server refuses a rotated token."""
     if files := os.environ.get("KUBECONFIG"):
-        return _kubeconfig_session(await KubeMiddleware.log_in_service(files))
+        return _kubeconfig_session(await KubeMiddleware.log_in(load_kubeconfig(files)))
     if credentials := kopf.login_with_service_account(**kwargs):  # type: ignore[arg-type]
         # Kopf would call kubernetes.default.svc, and receive no events while the cluster's DNS is down.
         credentials = replace(credentials, server=api_address())

@@ -1,19 +1,22 @@
 """The command, the pages, the operator, and its watches show a server on loopback what the real kubectl shows it."""
 
 import base64
+import copy
 import json
 import ssl
 import subprocess
 import threading
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import unquote
 
+import aiohttp
 import pytest
 
-from lockflight.adapters.api_client import KubeClient
+from lockflight.adapters.api_client import KubeClient, api_client, read_configuration
+from lockflight.adapters.helm_program import HelmEnvironment
 from lockflight.cli import connection
 from lockflight.cli.client import Server as CommandLine
 from lockflight.cli.commands import CliError
@@ -165,17 +168,37 @@ async def test_impersonation(api, who, option):
 
 
 async def test_the_operators_user_is_not_mixed_with_a_deployer_or_a_visitor(api):
-    api.configure({"token": "t", "as": "operator"})
-    own = {"authorization=Bearer t", "impersonate-user=operator"}
+    api.configure({"token": "t", "as": "operator", "as-groups": ["admins"]})
+    own = {"authorization=Bearer t", "impersonate-user=operator", "impersonate-group=admins"}
     assert await api.shown_by("watches") == await api.shown_by("operator") == own
     client = await KubeClient.connect()
     await client.get("/x", impersonate="deployer")
     await client.with_token("visitor").get("/x")
     await client.close()
     assert api.seen[2:] == [{"authorization=Bearer t", "impersonate-user=deployer"}, {"authorization=Bearer visitor"}]
-    api.configure({"token": "t", "as": "operator", "as-groups": ["system:masters"]})
-    with pytest.raises(PortError, match="as-groups is not allowed"):
-        await KubeClient.connect()
+    # Helm reads a kubeconfig with the code of kubectl.
+    api.path = HelmEnvironment(api.folder).cluster()["KUBECONFIG"]
+    assert await api.shown_by("kubectl", "deployer") == api.seen[2]
+
+
+async def test_other_programs_find_the_credentials_in_the_configuration(api):
+    configuration = copy.deepcopy(await read_configuration(None))
+    assert await configuration.get_api_key_with_prefix("BearerToken") == "Bearer t"
+    client = KubeClient(api_client(configuration))
+    await client.get("/x")
+    await client.close()
+    assert api.seen == [{"authorization=Bearer t"}]
+
+
+async def test_a_redirect_takes_the_credentials_of_a_watch_nowhere(api, tmp_path_factory):
+    with Api(tmp_path_factory.mktemp("portal")) as portal:
+        portal.tls = None
+        threading.Thread(target=portal.serve_forever, args=(0.01,), daemon=True).start()
+        api.answers = [(302, {"Location": f"http://127.0.0.1:{portal.server_port}/login"}, b"")]
+        with suppress(aiohttp.ClientConnectionError):
+            await api.shown_by("watches")
+        portal.shutdown()
+    assert (api.seen, portal.seen) == ([{"authorization=Bearer t"}], [])
 
 
 @everybody
