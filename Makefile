@@ -12,17 +12,22 @@ WORKERS  ?= 4
 PARALLEL := --dist loadgroup --no-loadscope-reorder -n
 
 # Only make's command line chooses an existing cluster: many people export KUBECONFIG, or CLUSTER, in their profile.
-ifneq ($(KIND),)
-CLUSTER := kind
+ifneq ($(origin CLUSTER),command line)
+ifeq ($(origin LOCKFLIGHT_CLUSTER),command line)
+override CLUSTER := $(LOCKFLIGHT_CLUSTER)
+else ifneq ($(KIND),)
+override CLUSTER := kind
 else ifeq ($(and $(KUBECONFIG),$(origin KUBECONFIG)),command line)
-CLUSTER := kubeconfig
+override CLUSTER := kubeconfig
 else
-CLUSTER := embedded
+override CLUSTER := embedded
+endif
 endif
 ifeq ($(filter embedded kind kubeconfig,$(CLUSTER)),)
 $(error CLUSTER=$(CLUSTER) is not supported: use embedded, kubeconfig, or kind)
 endif
-export LOCKFLIGHT_CLUSTER := $(CLUSTER)
+override LOCKFLIGHT_CLUSTER := $(CLUSTER)
+export LOCKFLIGHT_CLUSTER
 ifneq ($(CLUSTER),kubeconfig)
 unexport KUBECONFIG
 endif

@@ -43,6 +43,7 @@ for _name in ("GITHUB_ACTIONS", "GITLAB_CI", "TF_BUILD", "JENKINS_URL", "LOCKFLI
 if os.environ.get("LOCKFLIGHT_CLUSTER", "embedded") == "embedded":
     # No test talks to a public server, and loading the machine's certificate authorities is slow for each client.
     os.environ["SSL_CERT_FILE"] = os.devnull
+if os.environ.get("LOCKFLIGHT_CLUSTER") != "kubeconfig":
     # A command that a test starts without a cluster must not find the developer's, not even in ~/.kube/config.
     for _name in [name for name in os.environ if name.startswith(CLUSTER_VARIABLES)]:
         del os.environ[_name]

@@ -27,14 +27,17 @@ def make(*arguments, **environment):
 
 
 @pytest.mark.parametrize("target", ["demo", "test"])
-def test_exported_variables_choose_no_cluster(target, kubeconfig):
-    hint, choice = make(target, KUBECONFIG=kubeconfig, CLUSTER="kubeconfig", LOCKFLIGHT_CLUSTER="kubeconfig")
+@pytest.mark.parametrize("flags", ["", "e"])
+def test_exported_variables_choose_no_cluster(target, flags, kubeconfig):
+    hint, choice = make(
+        target, MAKEFLAGS=flags, KUBECONFIG=kubeconfig, CLUSTER="kubeconfig", LOCKFLIGHT_CLUSTER="kubeconfig"
+    )
     assert hint.endswith(f"make {target} CLUSTER=kubeconfig")
     assert choice == "uses embedded nothing"
 
 
 @pytest.mark.parametrize("target", ["demo", "test"])
-@pytest.mark.parametrize("argument", ["CLUSTER=kubeconfig", "KUBECONFIG={}"])
+@pytest.mark.parametrize("argument", ["CLUSTER=kubeconfig", "LOCKFLIGHT_CLUSTER=kubeconfig", "KUBECONFIG={}"])
 def test_a_chosen_context_is_printed_first(target, argument, kubeconfig):
     first, choice = make(target, argument.format(kubeconfig), KUBECONFIG=kubeconfig)
     assert "context bank-production" in first
