@@ -12,14 +12,16 @@ from lockflight.policy import gates
 from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.environments import queue
 from lockflight.workflow.live.compare import compare_targets
+from lockflight.workflow.notifications.delivery import Delivery
 from tests.accepted import accepts, edges, fields_of, values
 from tests.exploring import examples
 from tests.fakes.clusters import OtherCluster
 from tests.fakes.metrics_servers import FakeMetricsServers
 from tests.kubeconfigs import kubeconfig, text
+from tests.scans import DIGEST, stored_findings
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.workflow.scenarios import JOB
-from tests.workflow.world import ROOT, SMOKE, FakeWorld
+from tests.workflow.world import IMAGE, ROOT, SMOKE, FakeWorld
 
 CAB = [{"role": "cab"}]
 THRESHOLD = {"max": 1, "relative": {"maxIncreasePercent": 10}}
@@ -198,7 +200,49 @@ async def delegated(stack):
     await approved(stack)
 
 
+async def scanned(stack):
+    await stack.environment("integration", {"tier": "Integration", "entry": {"scan": {"failOn": "High"}}})
+    release = await stack.release("1.0.0")
+    await stack.settle()
+    scan = {"type": "image-scan", "image": DIGEST, "scanner": "trivy", "scannedAt": stack.clock.now().isoformat()}
+    await stack._append(
+        await stack.raw("Release", release), "scanReports", {**scan, "by": "ci", "findings": stored_findings({})}
+    )
+    await stack.advance(seconds=1)
+
+
+async def signed(stack):
+    pem = "-----BEGIN PUBLIC KEY-----\nYQ==\n-----END PUBLIC KEY-----\n"
+    entry = {
+        "trust": {"keys": [{"name": "ci", "pem": pem}]},
+        "artifacts": [{"match": "registry.example/*", "signers": ["ci"]}],
+    }
+    release = await stack.release("1.0.0")
+    await stack.settle()
+    (component,) = (await stack.status("Release", release))["components"]
+    for reference in (IMAGE, f"registry.example/app@{component['chartDigest']}"):
+        stack.artifact_signatures.sign(reference, pem=pem)
+    await stack.environment("production", {**PRODUCTION, "entry": entry})
+    await stack.ship(release, await stack.change("normal", release))
+
+
+async def notified(stack):
+    stack.cluster.configs["Secret", "payments", "channel", "url"] = b"https://hooks.example/a"
+    to = {"webhook": {"secretRef": {"name": "channel"}}}
+    await stack.create("Notifier", "daily", {"to": to, "news": ["Deployed"], "digest": {"timeZone": "America/Adak"}})
+    await stack.settle()
+    delivery = Delivery(stack.process.deps, stack.process.deps.audit)
+    await delivery.round()
+    await approved(stack)
+    await stack.advance(days=1)
+    await delivery.round()
+    assert "lastMessage" in await stack.status("Notifier", "daily")
+
+
 STORIES = (
+    (scanned, "Environment", "entry.scan"),
+    (signed, "Environment", "entry.trust.keys.notAfter"),
+    (notified, "Notifier", "digest"),
     (attested, "Environment", "exit.verification.external"),
     (
         measured,

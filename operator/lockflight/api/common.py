@@ -74,7 +74,7 @@ _UNITS = {"w": 604800, "d": 86400, "h": 3600, "m": 60, "s": 1}
 _DURATION = r"^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$"
 _MAX_COUNT: Final = 9999
 """The highest number before w or d."""
-LONGEST_DURATION: Final = timedelta(weeks=4 * _MAX_COUNT + 999)
+MAX_DURATION: Final = timedelta(weeks=4 * _MAX_COUNT + 999)
 """The most that the 24 characters of a duration can say, about 785 years."""
 _INSTANT = (
     r"^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$"
@@ -172,7 +172,7 @@ def duration_field(value: timedelta) -> str:
     """Text that a ``Duration`` accepts. From 10,000 days, it is rounded up to weeks, at most to the longest one."""
     if value.days <= _MAX_COUNT:
         return format_duration(value)
-    weeks = math.ceil(min(value, LONGEST_DURATION) / timedelta(weeks=1))
+    weeks = math.ceil(min(value, MAX_DURATION) / timedelta(weeks=1))
     full, rest = divmod(weeks, _MAX_COUNT)
     return f"{_MAX_COUNT}w" * full + (f"{rest}w" if rest else "")
 

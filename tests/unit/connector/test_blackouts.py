@@ -3,6 +3,7 @@
 from datetime import UTC, datetime
 
 import pytest
+from hypothesis import example, given
 
 from lockflight.adapters.tickets import schedules
 from lockflight.api.changesystem import Blackouts, ChangeSystem
@@ -11,6 +12,7 @@ from lockflight.connector import freezes
 from lockflight.connector.freezes import plan_import
 from lockflight.policy.calendar.windows import freeze_occurrences
 from lockflight.ports.tickets import Blackout, BlackoutList, UnclearBlackout
+from tests.accepted import fields_of, values
 
 NOW = datetime(2026, 12, 1, tzinfo=UTC)
 SPEC = {"type": "ServiceNow", "url": "https://bank.example", "secretRef": {"name": "login"}}
@@ -196,3 +198,10 @@ def test_an_upgrade_replaces_a_wrong_freeze_and_keeps_the_name_of_a_right_one():
         (wrong,),
         "FREQ=YEARLY;BYMONTH=11;BYDAY=4TH",
     )
+
+
+@given(values(fields_of("ChangeSystem")["serviceNow.blackouts.timeZone"]))
+@example("Europe")
+def test_a_blackout_becomes_a_freeze_with_any_time_zone_that_the_crd_accepts(zone):
+    found = BlackoutList((schedules.blackout({"name": "Year end", "time_zone": ""}, ENTRY),), None)
+    assert len(plan_import(SYSTEM, Blackouts(time_zone=zone), found, (), NOW).create) == 1

@@ -1,15 +1,19 @@
 """The functions that read versions, ranges, and durations take whatever the CRDs accept."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 
 import semver
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from lockflight.api.common import LONGEST_DURATION, duration_field, parse_duration
+from lockflight.api.canaries import CanaryState, CanaryStatus
+from lockflight.api.common import MAX_DURATION, duration_field, parse_duration
+from lockflight.api.environment import EnvironmentSpec
 from lockflight.cli.manifests.chart import generate_chart
 from lockflight.policy.plans.difference import VersionStep, running_version, version_step
+from lockflight.policy.promotion.canaries.following import with_progress
+from lockflight.policy.promotion.canaries.progress import Progress
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.policy.terms.versions import in_version_range, parse_chart_version, version_order
 from tests.accepted import accepts, edges, fields_of, values
@@ -20,6 +24,7 @@ VERSIONS, RANGES, CHART_VERSIONS = (
     for schema in (fields_of("Release")[path] for path in ("version", "requires.version", "chart.version"))
 )
 DURATION = fields_of("Environment")["soak"]
+PAUSE = fields_of("Environment")["canary.resumeWithin"]
 
 
 def test_a_number_with_leading_zeros_ranks_by_its_value():
@@ -60,4 +65,16 @@ def test_every_duration_can_be_stored_again_and_never_gets_shorter(text):
 
 def test_what_is_too_long_is_stored_as_the_longest_duration():
     stored = duration_field(timedelta.max)
-    assert (len(stored), parse_duration(stored)) == (DURATION["maxLength"], LONGEST_DURATION)
+    assert (len(stored), parse_duration(stored)) == (DURATION["maxLength"], MAX_DURATION)
+
+
+@given(values(PAUSE))
+@example(edges(PAUSE)[-1])
+def test_the_end_of_every_pause_of_a_canary_can_be_stored(text):
+    now = datetime(2027, 1, 1, tzinfo=UTC)
+    spec = EnvironmentSpec.model_validate(
+        {"tier": "UAT", "target": {"namespace": "a"}, "canary": {"resumeWithin": text}}
+    )
+    canary = CanaryStatus(name="Rollout/web", component="app", state=CanaryState.PENDING, role="canary")
+    paused = with_progress(canary, Progress(state=CanaryState.PAUSED, step=1), "", spec, timedelta(minutes=5), now)
+    assert CanaryStatus.model_validate_json(paused.model_dump_json(by_alias=True)).due_by == now + parse_duration(text)

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.common import LONGEST_DURATION, format_duration, parse_duration
+from lockflight.api.common import MAX_DURATION, format_duration, parse_duration
 from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.rules import verification_time
@@ -208,7 +208,7 @@ def _estimate(s: Snapshot, latest: tuple[timedelta, ...]) -> ExpectedDuration:
     hooks = _hook_runs(s)
     explanation += f", to the rollout and to each of {hooks} hook(s)" if hooks else ""
     explanation += f", and its canary takes {format_duration(canaries)}" if canaries else ""
-    return ExpectedDuration(min(parse_duration(timeout) * (1 + hooks) + canaries, LONGEST_DURATION), explanation)
+    return ExpectedDuration(min(parse_duration(timeout) * (1 + hooks) + canaries, MAX_DURATION), explanation)
 
 
 def _hook_runs(s: Snapshot) -> int:

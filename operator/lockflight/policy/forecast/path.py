@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from lockflight.api import reasons
-from lockflight.api.common import LONGEST_DURATION, Tier, parse_duration
+from lockflight.api.common import MAX_DURATION, Tier, parse_duration
 from lockflight.api.environment import Require
 from lockflight.api.promotion import Outcome, Phase, Promotion, PromotionStatus, WaitingFor
 from lockflight.api.release import Passage, Release
@@ -254,7 +254,7 @@ def _running_stage(  # noqa: PLR0913
     current = promotion_in(s.environment, promotion) if s.environment is not None else promotion
     started_at = current.status.execution.started_at if current.status.execution else now
     end = max(now, started_at + takes.duration) if status.phase and status.phase.executing else now
-    end += min(len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration), LONGEST_DURATION)
+    end += min(len(clusters_after(promotion)) * (time_between_clusters(s) + takes.duration), MAX_DURATION)
     waits = (WaitingFor(who=_people_to_finish(s, status), what=status.waits_for or f"{name} to be passed"),)
     stage = PathStage(name, tier, started_at, started_at, end, takes, promotion=promotion, people=waits)
     row = find_passage(s, name)
