@@ -128,7 +128,9 @@ def init(app: App, /, *, folder: Path, force: bool, offline: bool, helm: str, **
     cluster = None
     try:
         cluster = None if offline else _cluster(app)
-    except CliError as error:
+    except (CliError, click.UsageError) as error:
+        if app.context and isinstance(error, click.UsageError):
+            raise
         output.note(f"not compared with the stacks in your cluster: {error.format_message()}")
     root = _root(app, cluster)
     setup = write_setup(company_from(app.now(), root, given), app.now())
@@ -190,7 +192,7 @@ def check(app: App, *, paths: Sequence[str], offline: bool, helm: str) -> None:
         raise click.UsageError("--offline checks only files: name them, or their folder")
     try:
         cluster = None if offline else _cluster(app, is_needed=not paths)
-    except (ForbiddenError, UnreachableError) as error:
+    except (ForbiddenError, UnreachableError, click.UsageError) as error:
         if not paths:
             raise
         msg = f"{error.message}; to check only the files, add --offline"
@@ -199,7 +201,8 @@ def check(app: App, *, paths: Sequence[str], offline: bool, helm: str) -> None:
         msg = "the cluster has no rules yet: write them with lockflight process init FOLDER --team NAME"
         raise NotFoundError(msg)
     root = _root(app, cluster)
-    report = _check(app, _read_files(paths, root, helm), cluster, root)
+    namespace = app.chosen_namespace or (root if cluster is None else app.api.namespace)
+    report = _check(app, _read_files(paths, root, helm, namespace), cluster, root)
     if app.as_data:
         output.show_data(app, _data(report))
     else:
@@ -209,8 +212,8 @@ def check(app: App, *, paths: Sequence[str], offline: bool, helm: str) -> None:
         raise CliError(msg)
 
 
-def _read_files(paths: Sequence[str], root: str, helm: str | None) -> list[Source]:
-    sources = [parse_source(name, text, root, helm) for name, text in read_texts(paths).items()]
+def _read_files(paths: Sequence[str], root: str, helm: str | None, namespace: str | None) -> list[Source]:
+    sources = [parse_source(name, text, root, helm, namespace) for name, text in read_texts(paths).items()]
     if paths and not any(source.rules or source.rbac or source.change_systems for source in sources):
         msg = f"{', '.join(paths)} has no rules: name the folder that lockflight process init FOLDER --team NAME wrote"
         raise InvalidFileError(msg)
@@ -244,6 +247,11 @@ def _check(app: App, sources: Sequence[Source], cluster: Source | None, root: st
     knows_people = cluster is None or bool(cluster.rbac)
     holders = Roles([*filter(None, [cluster]), *sources]).holders if knows_people else None
     findings = [*contradictions(sources), *find_conflicts(rules, holders)]
+    for source in sources:
+        findings += source.findings
+        if source.assumed_namespace:
+            message = f"objects without a namespace are checked in {source.assumed_namespace}: name another with -n"
+            findings.append(Finding(source.name, message, is_conflict=False))
     findings += roles_without_members(filter(None, (cluster, *sources)))
     findings += [
         Finding(f"{kind} {namespace}/{name}", problem) for (kind, namespace, name), problem in app.unreadable.items()
@@ -378,7 +386,8 @@ def rehearse(app: App, *, paths: Sequence[str], train: str | None) -> None:
     like any other. The files are not changed: apply them to end the rehearsal.
     """
     documents = []
-    for rule in (rule for source in _read_files(paths, _root(app, None), None) for rule in source.rules.values()):
+    sources = _read_files(paths, _root(app, None), None, app.chosen_namespace)
+    for rule in (rule for source in sources for rule in source.rules.values()):
         try:
             rehearsal = rehearsed(rule, app.now(), train)
         except InvalidTime as error:

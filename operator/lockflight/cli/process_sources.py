@@ -1,29 +1,33 @@
 """Reads the rules of a process, and who has which role, from files and from the cluster."""
 
+import json
+import re
 import shlex
 import shutil
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, Final, get_args
+from typing import Any, Final
 
 import click
-from pydantic import BaseModel, ValidationError
+from pydantic import ValidationError
 
 from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.common import GROUP, STACK_LABEL, Manifest
+from lockflight.api.common import GROUP, STACK_LABEL, VERSION, Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.kinds import BY_NAME
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.schema import MOST_LEVELS, is_nested_deeper
 from lockflight.api.standardchange import StandardChange
 from lockflight.assets import asset
 from lockflight.cli.app import App
 from lockflight.cli.objects import first_problem, list_all
+from lockflight.cli.process_schema import validate
 from lockflight.cli.rights import RBAC, subjects_with_right
 from lockflight.cli.stack import render_stack
 from lockflight.insight.process.conflicts import Finding, Holder
@@ -36,7 +40,10 @@ from lockflight.policy.plans.yaml import YamlError, read_document, read_document
 
 STANDARD_INPUT: Final = "-"
 _MAX_BYTES: Final = 16 * 1024 * 1024
-_SUFFIXES: Final = (".yaml", ".yml")
+_SUFFIXES: Final = (".json", ".yaml", ".yml")
+_MANIFEST_KEY: Final = re.compile(rb"""\b(apiVersion|kind)["']?\s*:""")
+_NOT_SPACE: Final = re.compile(r"\S")
+_API_VERSION: Final = f"{GROUP}/{VERSION}"
 _RULE_KINDS: Final = {model.__name__: model for model in RULE_MODELS}
 _ROLE_KINDS: Final = ("ClusterRole", "Role")
 _BINDING_KINDS: Final = ("ClusterRoleBinding", "RoleBinding")
@@ -64,12 +71,17 @@ class Source:
     """The stack that each namespace belongs to."""
     can_be_applied: bool = False
     change_systems: dict[str, ChangeSystem] = field(default_factory=dict)
+    findings: list[Finding] = field(default_factory=list)
+    """The rules of the CRDs that its objects break."""
+    assumed_namespace: str | None = None
+    """Set if an object names no namespace."""
 
     def apply_command(self, root: str) -> str:
         """The command that applies the file."""
         file = shlex.quote(self.name)
         if self.stack is None:
-            return shlex.join(["kubectl", "apply", "-f", self.name])
+            namespace = ["-n", self.assumed_namespace] if self.assumed_namespace else []
+            return shlex.join(["kubectl", "apply", "-f", self.name, *namespace])
         return f'helm upgrade --install {self.stack} "$(lockflight chart lockflight-stack)" -n {root} -f {file}'
 
     def differs_from(self, cluster: "Source") -> bool:
@@ -88,41 +100,59 @@ def _subjects(binding: Manifest) -> set[tuple[str, str]]:
 
 
 def read_texts(paths: Sequence[str]) -> dict[str, bytes]:
-    """The YAML files in these files and folders, by path. Raises InvalidFileError."""
-    texts = {}
+    """The YAML and JSON files in these files and folders, by path. Raises InvalidFileError."""
+    texts: dict[str, bytes] = {}
     for given in paths:
         path = Path(given)
-        try:
+        with _reading(given):
             if given == STANDARD_INPUT:
                 texts[given] = files.read(sys.stdin.buffer, _MAX_BYTES)
+            elif path.is_dir():
+                texts.update(_read_folder(path))
             else:
-                found = sorted(_yaml_files(path)) if path.is_dir() else [path]
-                texts |= {str(file): files.read(file, _MAX_BYTES) for file in found}
-        except OSError as error:
-            msg = f"{error.filename or given} cannot be read: {error.strerror}"
-            raise InvalidFileError(msg) from error
+                texts[str(path)] = files.read(path, _MAX_BYTES)
     return texts
 
 
-def _yaml_files(folder: Path) -> Iterator[Path]:
-    for file in folder.rglob("*"):
-        is_hidden = any(part.startswith(".") for part in file.relative_to(folder).parts)
-        if file.suffix in _SUFFIXES and not is_hidden and not file.is_dir():
-            yield file
+@contextmanager
+def _reading(name: str | Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        msg = f"{error.filename or name} cannot be read: {error.strerror}"
+        raise InvalidFileError(msg) from error
 
 
-def parse_source(name: str, content: bytes, root: str, helm: str | None) -> Source:
+def _read_folder(folder: Path) -> Iterator[tuple[str, bytes]]:
+    """What kubectl would apply of a folder, and of each subfolder that is not hidden."""
+    for path in sorted(folder.iterdir()):
+        is_hidden = path.name.startswith(".")
+        if path.is_dir():
+            if not is_hidden and not path.is_symlink():
+                yield from _read_folder(path)
+        elif path.name.endswith(_SUFFIXES):
+            with _reading(path):
+                content = files.read(path, _MAX_BYTES)
+            # Other tools keep their settings in such files, in dialects of their own. UTF-16 has zero bytes.
+            may_be_settings = is_hidden or path.suffix == ".json"
+            if not may_be_settings or _MANIFEST_KEY.search(content.replace(b"\0", b"")):
+                yield str(path), content
+
+
+def parse_source(name: str, content: bytes, root: str, helm: str | None, namespace: str | None = None) -> Source:
     """The manifests or chart values in a file. Without ``helm``, values of stacks are left out.
 
-    Raises InvalidFileError if it is invalid, or if Helm is missing.
+    ``namespace`` is for objects that name none. Raises InvalidFileError if the file is invalid, or if Helm is missing.
     """
     source = Source(name)
     try:
-        for document in read_documents(decode_text(content)):
+        text = decode_text(content)
+        for document in _json_documents(text) or read_documents(text):
             for manifest in _manifests(source, document, root, helm):
-                _add(source, manifest)
+                _add(source, _place(source, manifest, namespace))
     except YamlError as error:
-        msg = f"{name} is not valid YAML{f', line {error.line}' if error.line else ''}: {error}"
+        language = "JSON" if name.endswith(".json") else "YAML"
+        msg = f"{name} is not valid {language}{f', line {error.line}' if error.line else ''}: {error}"
         raise InvalidFileError(msg) from error
     except (AttributeError, KeyError, TypeError) as error:
         msg = f"{name} has an object with a missing field, or one of the wrong type: {error}"
@@ -131,12 +161,52 @@ def parse_source(name: str, content: bytes, root: str, helm: str | None) -> Sour
     return source
 
 
+def _json_documents(text: str) -> list[Any]:
+    """The values in JSON, where kubectl takes one after the other. Empty if the text has to be read as YAML."""
+    documents, position, decoder = [], 0, json.JSONDecoder()
+    try:
+        while start := _NOT_SPACE.search(text, position):
+            document, position = decoder.raw_decode(text, start.start())
+            documents.append(document)
+    except (RecursionError, ValueError):
+        return []
+    return [] if is_nested_deeper(documents, MOST_LEVELS) else documents
+
+
+def _items(document: Manifest) -> list[Manifest]:
+    """The objects in a list, or the object itself. Those in a FreezeWindowList need not repeat their kind."""
+    if not document["kind"].endswith("List") or "items" not in document:
+        return [document]
+    implied = {"apiVersion": document.get("apiVersion"), "kind": document["kind"].removesuffix("List")}
+    return [
+        each
+        for item in document["items"] or ()
+        for each in _items(implied | item if implied["kind"] and "kind" not in item else item)
+    ]
+
+
+def _place(source: Source, manifest: Manifest, namespace: str | None) -> Manifest:
+    metadata = manifest.get("metadata") or {}
+    needs_namespace = manifest["kind"] in ("Role", "RoleBinding") or _is_for_lockflight(manifest)
+    if namespace is None or not needs_namespace or metadata.get("namespace"):
+        return manifest
+    source.assumed_namespace = namespace
+    return {**manifest, "metadata": {**metadata, "namespace": namespace}}
+
+
+def _is_for_lockflight(manifest: Manifest) -> bool:
+    """Also with a mistake in its apiVersion. Other products have kinds of the same names, such as Environment."""
+    group = str(manifest.get("apiVersion")).rpartition("/")[0]
+    is_mistaken = not group or bool(get_close_matches(group.lower(), [GROUP], cutoff=0.75))
+    return group == GROUP or (manifest["kind"] in BY_NAME and is_mistaken)
+
+
 def _manifests(source: Source, document: Any, root: str, helm: str | None) -> Sequence[Manifest]:
     if not isinstance(document, dict):
         return ()
     if "kind" in document or "apiVersion" in document:
         source.can_be_applied = True
-        return document["items"] if document["kind"] == "List" else [document]
+        return _items(document)
     if "stack" not in document and "environments" not in document:
         return list(_boards(document))
     source.stack, source.can_be_applied = document["stack"], True
@@ -171,15 +241,20 @@ def _add(source: Source, manifest: Manifest) -> None:
         source.rbac[kind, metadata.get("namespace", ""), metadata["name"]] = manifest
     elif kind == "Namespace" and STACK_LABEL in (labels := metadata.get("labels") or {}):
         source.namespaces[metadata["name"]] = labels[STACK_LABEL]
-    elif kind == "ChangeSystem":
+    elif _is_for_lockflight(manifest):
         try:
-            system = ChangeSystem.model_validate({**manifest, "metadata": {"namespace": "", **metadata}, "status": {}})
+            _add_valid(source, _validated(source, manifest))
         except ValidationError as error:
-            msg = f"{source.name}: ChangeSystem {metadata.get('name', '')}: {first_problem(error)}"
-            raise InvalidFileError(msg) from error
+            raise _invalid(source, manifest, [first_problem(error)]) from error
+
+
+def _add_valid(source: Source, manifest: Manifest) -> None:
+    if manifest["kind"] == "ChangeSystem":
+        metadata = {"namespace": "", **manifest["metadata"]}
+        system = ChangeSystem.model_validate({**manifest, "metadata": metadata, "status": {}})
         source.change_systems[system.metadata.name] = system
-    elif str(manifest.get("apiVersion")).startswith(f"{GROUP}/") and (kind in _RULE_KINDS or kind not in BY_NAME):
-        rule = _parse_rule(source.name, manifest)
+    elif manifest["kind"] in _RULE_KINDS:
+        rule: Rule = _RULE_KINDS[manifest["kind"]].model_validate({**manifest, "status": {}})
         if key_of(rule) in source.rules:
             msg = f"{source.name} has {name_of(rule)} twice: remove one"
             raise InvalidFileError(msg)
@@ -194,43 +269,26 @@ def _is_valid_binding(binding: Manifest) -> bool:
     )
 
 
-def _parse_rule(file: str, manifest: Manifest) -> Rule:
+def _validated(source: Source, manifest: Manifest) -> Manifest:
+    """The object as the API server reads it. Broken rules become findings. Raises InvalidFileError."""
     kind = manifest["kind"]
-    if kind not in _RULE_KINDS:
-        msg = f"{file}: there is no kind {kind}: rules are {', '.join(_RULE_KINDS)}"
+    if kind not in BY_NAME:
+        msg = f"{source.name}: there is no kind {kind}: rules are {', '.join(_RULE_KINDS)}"
         raise InvalidFileError(msg)
-    try:
-        rule: Rule = _RULE_KINDS[kind].model_validate({**manifest, "status": {}})
-    except ValidationError as error:
-        problem = _unknown_field(_RULE_KINDS[kind], error) or first_problem(error)
-        msg = f"{file}: {kind} {(manifest.get('metadata') or {}).get('name', '')}: {problem}"
-        raise InvalidFileError(msg) from error
-    return rule
+    if manifest.get("apiVersion") != _API_VERSION:
+        raise _invalid(source, manifest, [f"apiVersion: it has to be {_API_VERSION}"])
+    result = validate(manifest)
+    if result.invalid_fields:
+        raise _invalid(source, manifest, result.invalid_fields)
+    metadata = manifest["metadata"]
+    name = f"{kind} {metadata.get('namespace', '')}/{metadata['name']}"
+    source.findings += [Finding(name, f"{source.name} cannot be applied: {each}") for each in result.broken_rules]
+    return result.manifest
 
 
-def _unknown_field(model: type[BaseModel], error: ValidationError) -> str | None:
-    """The first field that does not exist, with the nearest one that does; None if all exist."""
-    path = next((each["loc"] for each in error.errors() if each["type"] == "extra_forbidden"), None)
-    if path is None:
-        return None
-    fields = _fields_of(model)
-    for part in path[:-1]:
-        # The other parts are indexes of lists, and keys of maps.
-        if isinstance(part, str) and part in fields:
-            fields = _fields_of(fields[part])
-    names = {name.lower(): name for name in fields}
-    nearest = get_close_matches(str(path[-1]).lower(), names, n=1)
-    advice = f"did you mean {names[nearest[0]]}?" if nearest else "remove it, or check its indentation"
-    return f"{'.'.join(map(str, path))}: there is no such field: {advice}"
-
-
-def _fields_of(annotation: Any) -> dict[str, Any]:
-    """The types of the fields of the models in a type, by their names in YAML."""
-    if arguments := get_args(annotation):
-        return {name: each for argument in arguments for name, each in _fields_of(argument).items()}
-    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
-        return {each.alias or name: each.annotation for name, each in annotation.model_fields.items()}
-    return {}
+def _invalid(source: Source, manifest: Manifest, problems: Sequence[str]) -> InvalidFileError:
+    name = (manifest.get("metadata") or {}).get("name", "without a name")
+    return InvalidFileError("\n".join(f"{source.name}: {manifest['kind']} {name}: {each}" for each in problems))
 
 
 def contradictions(sources: Sequence[Source]) -> Iterator[Finding]:

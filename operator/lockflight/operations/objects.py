@@ -166,11 +166,15 @@ def first_problem(problem: Any) -> str:
     field = ".".join(str(part) for part in error["loc"])
     if error["type"] == "string_pattern_mismatch" and field.endswith("version"):
         return f"{field}: {error['input']!r} is not a semantic version, such as 1.4.0"
-    if error["type"] == "string_pattern_mismatch":
-        pattern = error["ctx"]["pattern"]
-        if advice := next((text for start, text in _ADVICE.items() if pattern.startswith(start)), None):
-            return f"{field}: {advice.format(repr(error['input']))}"
+    is_mismatch = error["type"] == "string_pattern_mismatch"
+    if is_mismatch and (advice := pattern_advice(error["ctx"]["pattern"], error["input"])):
+        return f"{field}: {advice}"
     return f"{field}: {error['msg']}" if field else str(error["msg"])
+
+
+def pattern_advice(pattern: str, value: str) -> str | None:
+    """What to write instead of a value that does not match a regular expression; None if there are no words for it."""
+    return next((text.format(repr(value)) for start, text in _ADVICE.items() if pattern.startswith(start)), None)
 
 
 def invalid(problem: ValidationError) -> InputError:

@@ -7,9 +7,11 @@ from typing import Any
 
 import pytest
 import yaml
+from click.testing import CliRunner
 
 from lockflight.cli import process_options, process_sources
 from lockflight.cli.commands import ForbiddenError, UnreachableError
+from lockflight.cli.main import cli
 from lockflight.cli.process_options import company_from
 from lockflight.cli.process_template import write_setup
 from lockflight.devcluster import DEMO_PEOPLE
@@ -303,6 +305,12 @@ def test_two_files_that_define_one_rule_differently(written: Path) -> None:
         ("kind: StandardChange", "kind: Standard", "there is no kind Standard"),
         ("tiers: [Production]", "tiers: [Production", "rules.yaml is not valid YAML, line"),
         ("name: uat", "name: production", "twice"),
+        ("name: uat", "name: User Test", "metadata.name: 'User Test' is not a valid name"),
+        ("name: uat", "name: NO", "it is read as false, not as text: put it in quotes"),
+        ("timeZone:", "time_zone:", "did you mean timeZone?"),
+        ("count: 2", 'count: "2"', "it has to be a whole number, without quotes"),
+        ("tiers: [Production]", "tiers: [UAT, UAT]", '"UAT" is listed more than once'),
+        ("lockflight.dev/v1", "lockflight.io/v1", "apiVersion: it has to be lockflight.dev/v1alpha1"),
         ("metadata: {name: uat, namespace: lockflight-system}", "metadata: uat", "rules.yaml"),
     ],
 )
@@ -311,6 +319,49 @@ def test_an_invalid_file_is_named(written: Path, old: str, new: str, message: st
     result = check()
     assert (result.exit_code, message in result.stderr) == (2, True), result.output
     assert result.stderr.startswith("error: ")
+
+
+LONG_FREEZE = {"reason": "Audit", "timeZone": "UTC", "start": "2027-01-01T00:00:00", "end": "2037-01-01T00:00:00"}
+
+
+@pytest.mark.parametrize("name", ["freeze.json", ".freeze.yaml", "more/freeze.json"])
+def test_json_and_hidden_files_are_read(written: Path, name: str) -> None:
+    (written / "more").mkdir()
+    (written / name).write_text(json.dumps(obj("FreezeWindow", "audit", LONG_FREEZE, namespace=ROOT)))
+    assert "audit" in conflicts(check())[0]
+
+
+def test_files_and_kinds_of_other_tools_are_left_alone(written: Path) -> None:
+    (written / ".gitlab-ci.yml").write_text("script: !reference [.setup, script]")
+    (written / "settings.json").write_text('{"environments": []} // a comment')
+    (written / "function.yaml").write_text("{apiVersion: fission.io/v1, kind: Environment, metadata: {name: go}}")
+    assert check().exit_code == 0
+
+
+def test_the_namespace_that_is_assumed_for_a_rule_is_named(written: Path) -> None:
+    (written / "freeze.json").write_text(json.dumps(obj("FreezeWindow", "audit", LONG_FREEZE, namespace=None)))
+    assert f"without a namespace are checked in {ROOT}" in check().stdout
+    assert "kubectl apply -f process/freeze.json -n shop" in check("-n", "shop").stdout
+
+
+def test_a_broken_rule_of_a_crd_is_a_conflict(written: Path) -> None:
+    edit(written / "rules.yaml", "name: uat", "name: u.at")
+    assert any("rules.yaml cannot be applied" in each for each in conflicts(check()))
+
+
+def test_a_large_file_in_a_folder_is_named(written: Path) -> None:
+    with (written / "large.yaml").open("wb") as file:
+        file.truncate(17 << 20)
+    assert "process/large.yaml cannot be read: it is larger than 16 MiB" in check().stderr
+
+
+def test_a_kubeconfig_without_a_context_does_not_stop_init(folder: Path) -> None:
+    Path("config").write_text("{apiVersion: v1, kind: Config}")
+    command = ["--kubeconfig", "config", "process", "init", "process", "--team", "payments", *NO_HELM]
+    assert CliRunner().invoke(cli, ["--context", "misspelled", *command]).exit_code == 2
+    result = CliRunner().invoke(cli, command)
+    assert (result.exit_code, "not compared" in result.stderr, (folder / "rules.yaml").exists()) == (0, True, True)
+    assert "add --offline" in CliRunner().invoke(cli, ["--kubeconfig", "config", "process", "check", "process"]).stderr
 
 
 def test_the_embedded_cluster_has_somebody_for_each_role_of_the_company(written: Path) -> None:
