@@ -7,7 +7,6 @@ from tests.documents import ROOT
 from tests.upgrade.installation import HUB, NEW_DIGEST, TARGET, Installation, run
 
 _COMMAND = re.compile(r"^    (\S(?:.*\\\n)*.*)$", re.MULTILINE)
-_NOT_COMPARED = f"NotCompared: Helm's storage in {TARGET}/remote-production was not compared yet"
 
 
 def commands(heading: str) -> list[str]:
@@ -29,6 +28,5 @@ def follow(site: Installation, command: str, **variables: str) -> None:
 
 
 def assert_success(done: subprocess.CompletedProcess[str]) -> None:
-    """`audit verify` may have one finding: in the first hour of a stack, its target cluster is not compared yet."""
-    too_young = "the audit trail has 1 problem(s)" in done.stderr and _NOT_COMPARED in " ".join(done.stdout.split())
-    assert done.returncode == 0 or too_young, f"exit code {done.returncode}: {done.stderr}{done.stdout}"
+    """Fail with the output of a command unless it has succeeded."""
+    assert done.returncode == 0, f"exit code {done.returncode}: {done.stderr}{done.stdout}"

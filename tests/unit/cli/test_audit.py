@@ -11,7 +11,7 @@ from lockflight.api.auditrecord import AuditAction, AuditSubject, record_name
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import CliError, ForbiddenError
 from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
-from tests.unit.cli.fakes import DIGEST, STACK, FakeApi, change, data, promotion, run
+from tests.unit.cli.fakes import DIGEST, STACK, Clock, FakeApi, change, data, promotion, run
 
 ROOT = "lockflight-system"
 START = datetime(2026, 11, 20, 9, 0, tzinfo=UTC)
@@ -126,6 +126,44 @@ def test_objects_that_cannot_be_read_are_reported_as_not_compared(api: FakeApi) 
     assert run(api, "audit", "verify", "--chain-only").exit_code == 0
     population = run(api, "audit", "population", "--from", "2020-01-01", "--to", "2099-01-01").stdout
     assert "without payments-production, which was not compared" in " ".join(population.split())
+
+
+def as_auditor(api: FakeApi, minutes: int, *arguments: str) -> Any:
+    """Run a command without the right to read Secrets, that long after the first record."""
+
+    def refused(namespace: str) -> Any:
+        msg = f"secrets is forbidden in {namespace}"
+        raise ForbiddenError(msg)
+
+    api.secrets[TARGET] = []
+    api.helm_secrets = refused  # type: ignore[method-assign]
+    clock = Clock()
+    clock.time = START + timedelta(minutes=minutes)
+    return run(api, "audit", *arguments, clock=clock)
+
+
+@pytest.mark.parametrize("later", [(), (entry(AuditAction.COMPARED, "Stack", STACK, namespaces=[]),)])
+def test_a_new_stack_is_neither_a_problem_nor_called_compared(later: tuple[AuditEntry, ...]) -> None:
+    api = FakeApi(*manifests((ENTRIES[0], *later)))
+    result = as_auditor(api, 61, "verify")
+    assert result.exit_code == 0, result.output
+    assert f"Pending: payments is new, and Helm's storage in {TARGET} was not compared yet" in result.stdout
+    report = data(as_auditor(api, 61, "verify", "-o", "json"))
+    assert (report["pending"][0]["stack"], report["stacks"][0]["namespaces"]) == (STACK, [])
+    assert as_auditor(api, 61, "population", "--from", "2026-11-01", "--to", "2026-11-30").exit_code == 1
+    assert "NotCompared" in as_auditor(api, 121, "verify").stdout
+
+
+def test_a_failed_comparison_of_a_new_stack_is_a_problem() -> None:
+    failed = entry(AuditAction.COMPARED, "Stack", STACK, notCompared=[{"namespace": TARGET, "problem": "forbidden"}])
+    assert "NotCompared" in as_auditor(FakeApi(*manifests((ENTRIES[0], failed))), 61, "verify").stdout
+
+
+def test_a_stack_that_has_lost_its_records_is_not_new() -> None:
+    old = change()
+    old["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    for objects in ([], [manifests()[1]], [manifests()[0], old]):
+        assert "NotCompared" in as_auditor(FakeApi(*objects), 61, "verify", "-n", STACK).stdout
 
 
 def test_a_running_release_without_any_record_is_a_finding(api: FakeApi) -> None:

@@ -98,9 +98,15 @@ def verify(
         for stack in selected
     ]
     findings = [*unreadable, *(finding for result in checked for finding in result.findings)]
+    pending = {result.stack: view.describe_not_compared(result.pending) for result in checked if result.pending}
     if app.as_data:
         output.show_data(
-            app, {"stacks": [view.chain(result) for result in checked], "findings": [_finding(f) for f in findings]}
+            app,
+            {
+                "stacks": [view.chain(result) for result in checked],
+                "findings": [_finding(f) for f in findings],
+                "pending": [{"stack": stack, "message": message} for stack, message in pending.items()],
+            },
         )
     else:
         rows = [
@@ -110,6 +116,8 @@ def verify(
         output.show_table(output.table(("Stack", "Records", "From", "To", "Head", "Findings"), rows))
         for finding in findings:
             output.line(": ".join(filter(None, (finding.flaw.value, finding.record, finding.message))))
+        for stack, message in pending.items():
+            output.line(f"Pending: {stack} is new, and {message}")
         for result in checked:
             if result.sealed is not None:
                 at = f"{result.sealed.at:%Y-%m-%d %H:%M} UTC"

@@ -82,6 +82,8 @@ class Checked:
     """The operator's own comparison with Helm's storage, if the user could not read all of that."""
     namespaces: frozenset[str] = frozenset()
     """The namespaces whose Helm storage was compared with the chain, by the user or by the operator."""
+    pending: tuple[str, ...] = ()
+    """In a new stack: the namespaces that nobody has compared, because the operator has not had the time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +120,8 @@ def check_chain(  # noqa: PLR0913
 
     ``holds`` are positions that the chain must contain. With ``complete``, the archive was also read. Where the user
     could not read Helm's storage, the comparison that the operator sealed counts. ``ended`` is the end of a period that
-    is over: later deployments do not matter. Nor do those after ``due``, which the operator compares soon.
+    is over: later deployments do not matter. Nor do those after ``due``, which the operator compares soon. If the
+    whole stack began after ``due``, what awaits its first comparison is ``pending`` instead of a finding.
     """
     findings = list(verify_chain(stack, chain, holds, complete=complete))
     if observed is None:
@@ -126,8 +129,10 @@ def check_chain(  # noqa: PLR0913
     state, sealed = observed.state, last_comparison(chain)
     findings += observed.problems
     unread = _unread(chain, state, sealed)
+    pending = _never_compared(unread, sealed) if due is not None and _began_after(chain, state, due) else ()
     if unread:
-        findings += _sealed_findings(chain, state, sealed, unread, ended, due)
+        expected = [name for name in unread if name not in pending]
+        findings += _sealed_findings(chain, state, sealed, expected, ended, due)
     try:
         findings += compare(chain, state)
     except ValueError as problem:
@@ -137,7 +142,33 @@ def check_chain(  # noqa: PLR0913
         text = f"no namespace belongs to {stack}, so nothing was compared with Helm's storage"
         findings.append(Finding(Flaw.NOT_COMPARED, "", text))
     # The user can find the same as the operator.
-    return Checked(stack, tuple(chain), tuple(dict.fromkeys(findings)), sealed if unread else None, compared)
+    return Checked(stack, tuple(chain), tuple(dict.fromkeys(findings)), sealed if unread else None, compared, pending)
+
+
+def _began_after(chain: Sequence[AuditRecord], state: ActualState, instant: datetime) -> bool:
+    """Whether a stack is that new. An old one whose records were deleted has a new chain, too, but older objects."""
+    if not chain or chain[0].spec.sequence != 1:
+        return False
+    times = (
+        *(record.spec.instant for record in chain),
+        *(each.metadata.creation_timestamp for each in state.promotions),
+        *(each.metadata.creation_timestamp for each in state.changes),
+    )
+    return all(time is not None and time >= instant for time in times)
+
+
+def _never_compared(unread: Sequence[str], sealed: SealedComparison | None) -> tuple[str, ...]:
+    attempted = (ALL, *sealed.namespaces, *sealed.unread) if sealed else ()
+    return tuple(name for name in unread if name not in attempted)
+
+
+def describe_not_compared(namespaces: Sequence[str]) -> str:
+    """Says that these namespaces await their first comparison."""
+    names = ", ".join(filter(None, namespaces)) or "the stack's namespaces"
+    return (
+        f"Helm's storage in {names} was not compared yet: the operator does so an hour after a deployment, "
+        "and every day"
+    )
 
 
 def _unread(chain: Sequence[AuditRecord], state: ActualState, sealed: SealedComparison | None) -> Sequence[str]:
@@ -160,11 +191,8 @@ def _sealed_findings(
         return Finding(Flaw.NOT_COMPARED, record, problem)
 
     if sealed is None:
-        names = ", ".join(filter(None, unread)) or "the stack's namespaces"
-        yield missing(
-            f"Helm's storage in {names} was not compared yet: the operator does so an hour after a deployment, "
-            "and every day"
-        )
+        if unread:
+            yield missing(describe_not_compared(unread))
         return
     compared_at = f"{sealed.at:%Y-%m-%d %H:%M} UTC"
     for name in sealed.unread if ALL in unread else unread:
