@@ -4,11 +4,13 @@ import pytest
 
 from lockflight.adapters.tickets import open_system
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION
 from lockflight.connector.worker import Pace, Worker
 from lockflight.devcluster.ticket_systems.jira import account_id
 from lockflight.devcluster.ticket_systems.jira_api import group_id
 from tests.ticket_stand_ins import is_jira
 from tests.ticket_systems.rig import CONTROL, approved
+from tests.workflow.world import ROOT
 
 CAB = "CAB Approval"
 ALICE = ("alice@bank.example", "cab", "Approved")
@@ -302,4 +304,34 @@ async def test_an_adapter_without_groups_works_with_a_list_of_accounts(rig):
     rig.people.approve(number, "alice")
     assert "list the accounts in spec.members" in await rig.held_by("TicketUnreadable")
     await rig.install(members=[{"role": "cab", "accounts": ["alice", account_id("alice")]}])
+    await rig.deployed()
+
+
+async def approve_rules(rig):
+    await rig.fake.settle()
+    for raw in rig.fake.cluster.all_raw():
+        status = raw.get("status", {})
+        if raw["kind"] in ("Environment", "ChangeSystem") and status.get("howToApprove"):
+            bound = {"generation": raw["metadata"]["generation"], "planDigest": status["planDigest"]}
+            status.setdefault("approvals", []).append({"role": "board", "decision": "Approved", "by": "gil", **bound})
+            rig.fake.cluster.put(raw)
+    await rig.fake.settle()
+
+
+@only_service_now
+@pytest.mark.parametrize("is_edit_approved", [False, True])
+async def test_the_connector_goes_by_the_approved_members(rig, is_edit_approved):
+    metadata = {"name": "production", "namespace": ROOT, "annotations": {CREATOR_ANNOTATION: "petra"}}
+    spec = {"tier": "Production", "governance": {"approvals": [{"role": "board"}]}}
+    await rig.fake.write({"apiVersion": API_VERSION, "kind": "Environment", "metadata": metadata, "spec": spec})
+    await approve_rules(rig)
+    await rig.install(members=[{"role": "cab", "accounts": ["pat"]}])
+    number = await asked_of_outsider(rig)
+    if is_edit_approved:
+        await approve_rules(rig)
+    rig.people.approve(number, "pat")
+    if not is_edit_approved:
+        assert "does not count as cab" in await stays_undeployed(rig)
+        rig.people.request_approval(number)
+        rig.people.approve(number, "alice")
     await rig.deployed()

@@ -57,6 +57,10 @@ class _Api(FakeApi):
             body = {**body, "metadata": {"name": name, **body["metadata"]}}
         return super().create(kind, namespace, body)
 
+    def merge(self, kind, namespace, name, patch):
+        super().merge(kind, namespace, name, patch)
+        return self.get(kind, namespace, name)
+
     def append(self, kind, namespace, name, field, entry):
         self.objects[kind.name, namespace, name]["status"].setdefault(field, [])
         return super().append(kind, namespace, name, field, entry)

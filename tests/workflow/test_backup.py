@@ -186,6 +186,14 @@ async def test_a_rule_that_changed_later_has_to_be_applied_first(old: Hub) -> No
     assert await new.findings() == []
 
 
+async def _govern(hub: Hub) -> None:
+    metadata = {"name": "production", "namespace": ROOT, "annotations": {"lockflight.dev/creator": "petra"}}
+    spec = {"tier": "Production", "governance": {"approvals": [{"role": "board"}]}}
+    await hub.write({"apiVersion": API_VERSION, "kind": "Environment", "metadata": metadata, "spec": spec})
+    for namespace in (ROOT, "payments"):
+        await _approve_rule(hub, namespace)
+
+
 async def _approve_rule(hub: Hub, namespace: str) -> None:
     await hub.settle()
     raw = hub.cluster.raw("Environment", namespace, "production")
@@ -196,12 +204,8 @@ async def _approve_rule(hub: Hub, namespace: str) -> None:
 
 
 @pytest.mark.parametrize("later", ["", "approval", "edit"])
-async def test_the_version_in_force_is_restored_unless_the_rule_changed_later(old: Hub, later: str) -> None:
-    metadata = {"name": "production", "namespace": ROOT, "annotations": {"lockflight.dev/creator": "petra"}}
-    spec = {"tier": "Production", "governance": {"approvals": [{"role": "board"}]}}
-    await old.write({"apiVersion": API_VERSION, "kind": "Environment", "metadata": metadata, "spec": spec})
-    for namespace in (ROOT, "payments"):
-        await _approve_rule(old, namespace)
+async def test_the_version_in_force_is_restored_unless_it_was_replaced(old: Hub, later: str) -> None:
+    await _govern(old)
     await old.edit("Environment", "production", soak="24h")
     await old.advance(minutes=1)
     await old.back_up()
@@ -215,7 +219,7 @@ async def test_the_version_in_force_is_restored_unless_the_rule_changed_later(ol
     await new.resume()
     promotion = await new.promote(NEXT, "production")
     await new.settle()
-    assert await new.gate(promotion, "Rules") == ("RuleApprovalsMissing" if later else "Passed")
+    assert await new.gate(promotion, "Rules") == ("RuleApprovalsMissing" if later == "approval" else "Passed")
 
     await _approve_rule(new, "payments")
     assert soak in {record.spec.facts["spec"].get("soak") for record in rules_on(new.records(), new.clock.now())}
@@ -323,3 +327,22 @@ async def test_a_snapshot_cannot_revive_an_approval_by_continuing_only_the_audit
         await new.archiver().round()
     assert f"{CHANGE} is older than record" in logs[0]["problem"]
     assert new.records(AuditAction.IMPORTED) == []
+
+
+async def test_a_restore_lifts_no_freeze_whose_lift_waited(old: Hub) -> None:
+    await _govern(old)
+    await old.create("FreezeWindow", "audit", {"reason": "audit", "timeZone": "UTC", "start": "2020-01-01T00:00:00"})
+    await old.advance(minutes=1)
+    await old.back_up()
+    await old.edit("FreezeWindow", "audit", lift={"reason": "done"})
+    await old.advance(minutes=1)
+    edited = (await old.raw("FreezeWindow", "audit"))["spec"]
+
+    new = await old.lose()
+    await new.create("FreezeWindow", "audit", edited)
+    assert (await new.restore()).state is State.DONE
+    await new.resume()
+    promotion = await new.promote(NEXT, "production")
+    await new.settle()
+    assert [await new.gate(promotion, name) for name in ("Freeze", "Rules")] == ["FreezeActive", "Passed"]
+    assert ((await new.raw("FreezeWindow", "audit"))["spec"], await new.findings()) == (edited, [])

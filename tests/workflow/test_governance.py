@@ -609,3 +609,82 @@ async def test_an_unreadable_baseline_puts_no_edit_in_force(fake: FakeWorld) -> 
         await reconcile(fake.process.deps, Key(*place))
         assert _status(fake, place)["inForce"]["generation"] == 1
     assert _status(fake, FREEZE)["governance"] == BOARD
+
+
+async def test_nothing_starts_before_the_last_approval_of_an_edit_is_counted(fake: FakeWorld) -> None:
+    promotion = await _approved_stack(fake)
+    await fake.change("chg-1", "payments-1.0.0")
+    await _edit(fake, HERE, {**PRODUCTION, "entry": {"evidence": ["pentest"]}})
+    _decide(fake, HERE, "ann", "ben")
+    await fake.approve("chg-1")
+    await fake.watch()
+    for key in (Key("ChangeRequest", "payments", "chg-1"), Key("Promotion", "payments", promotion)):
+        await reconcile(fake.process.deps, key)
+    assert "execution" not in await fake.status("Promotion", promotion)
+    await fake.settle()
+    assert [await fake.gate(promotion, name) for name in ("Rules", "Evidence")] == ["Passed", "EvidenceMissing"]
+
+
+async def test_approvals_of_an_edit_that_do_not_count_hold_nothing_up(fake: FakeWorld) -> None:
+    promotion = await _approved_stack(fake)
+    await _edit(fake, HERE, EDITED)
+    _decide(fake, HERE, "ann", "eve")
+    await fake.watch()
+    await reconcile(fake.process.deps, Key("Promotion", "payments", promotion))
+    await fake.settle()
+    assert (await fake.gate(promotion, "Rules"), _in_force(fake).spec.timeout) == ("Passed", None)
+
+
+@pytest.mark.parametrize(("level", "left"), [("View", "view"), ("Edit", "operate")])
+async def test_an_edit_of_a_level_leaves_the_access_that_both_versions_give(
+    fake: FakeWorld, level: str, left: str
+) -> None:
+    def uat(level: str) -> dict[str, Any]:
+        return {"tier": "UAT", "access": [{"level": level, "subjects": [{"kind": "Group", "name": "support"}]}]}
+
+    baseline, own = ("Environment", ROOT, "base-uat"), ("Environment", "payments", "uat")
+    await fake.environment("uat", uat("Operate"))
+    await _edit(fake, baseline, {"tier": "UAT", "governance": BOARD})
+    for place in (baseline, own):
+        await _decided(fake, place, "ann", "ben")
+    await _edit(fake, own, uat(level))
+    roles = [each["roleRef"]["name"] for each in fake.cluster.rbacs.values() if each.get("subjects")]
+    assert roles == [f"lockflight-access-{left}"]
+
+
+async def test_an_environment_in_between_counts_once_the_new_path_is_approved(fake: FakeWorld) -> None:
+    await fake.environment("test", {"tier": "Integration", "entry": {"evidence": []}})
+    promotion = await _approved_stack(fake, {**PRODUCTION, "promotesFrom": None})
+    await fake.advance(minutes=1)
+    await fake.environment("uat", {"tier": "UAT"})
+    await fake.settle()
+    assert await fake.gate(promotion, "Rules") == "Passed"
+    assert _status(fake, HERE)["inForce"]["promotesFrom"] == ["test"]
+    assert _status(fake, HERE)["howToApprove"]
+    await _decided(fake, HERE, "ann", "ben")
+    assert _status(fake, HERE)["inForce"]["promotesFrom"] == ["uat"]
+
+
+async def test_an_upstream_environment_that_returns_in_a_lower_tier_shortens_no_path(fake: FakeWorld) -> None:
+    await fake.environment("test", {"tier": "SystemTest"})
+    await fake.environment("uat", {"tier": "UAT"})
+    promotion = await _approved_stack(fake, {**PRODUCTION, "promotesFrom": None})
+    await fake.advance(minutes=1)
+    await fake.delete("Environment", "uat")
+    await fake.environment("uat", {"tier": "Integration"})
+    await fake.settle()
+    assert await fake.gate(promotion, "Rules") == "RuleApprovalsMissing"
+
+
+@pytest.mark.parametrize(("is_new", "reason"), [(True, "Passed"), (False, "EnvironmentInvalid")])
+async def test_an_edit_of_the_path_excuses_only_a_new_tier(fake: FakeWorld, is_new: bool, reason: str) -> None:
+    if not is_new:
+        await fake.environment("uat", {"tier": "UAT"})
+    promotion = await _approved_stack(fake)
+    await fake.advance(minutes=1)
+    if is_new:
+        await fake.environment("uat", {"tier": "UAT"})
+    await fake.settle()
+    assert await fake.gate(promotion, "Rules") == "EnvironmentInvalid"
+    await _edit(fake, HERE, {**PRODUCTION, "promotesFrom": ["uat"]})
+    assert await fake.gate(promotion, "Rules") == reason

@@ -398,7 +398,8 @@ async def test_a_restored_change_keeps_its_ticket_and_needs_a_new_reading() -> N
     assert await new.phase("p") == "Succeeded"
 
 
-async def test_an_edited_change_system_needs_approval_under_governance(fake: FakeWorld) -> None:
+@pytest.mark.parametrize("read_with", [1, 2])
+async def test_only_readings_with_the_approved_change_system_count(fake: FakeWorld, read_with: int) -> None:
     place = ("ChangeSystem", ROOT, "snow")
     test_governance._put(fake, test_governance.BASE, {"tier": "Production", "governance": test_governance.BOARD})
     connector = await waiting_for_ticket(fake)
@@ -407,15 +408,19 @@ async def test_an_edited_change_system_needs_approval_under_governance(fake: Fak
         await fake.settle()
     await connector.approve()
     await connector.install(url="https://mine.example")
-    await connector.answer()
-    assert await fake.gate("p", "Ticket") == reasons.CHANGE_SYSTEM_UNAVAILABLE
+    connector.note(answers=connector.status["changeSystem"]["readingRequestedAt"], systemGeneration=read_with)
+    await fake.settle()
     system = next(each for each in await fake.objects() if each.kind == "ChangeSystem")
     ready = find(system.status.conditions, "Ready")
-    assert (ready and ready.status, connector.status["changeSystem"].get("url")) == ("False", None)
-    test_governance._decide(fake, place, "berta", "bill")
-    await fake.settle()
+    assert ready is not None
+    assert (ready.status, ready.observed_generation) == ("True", 1)
+    if read_with == 2:
+        assert await fake.gate("p", "Ticket") == reasons.TICKET_READING_DUE
+        test_governance._decide(fake, place, "berta", "bill")
+        await fake.settle()
     assert await fake.phase("p") == "Succeeded"
-    assert "ChangeSystem" in {rule["kind"] for rule in fake.records(AuditAction.APPLIED)[0].spec.facts["rules"]}
+    rules = fake.records(AuditAction.APPLIED)[0].spec.facts["rules"]
+    assert [rule["generation"] for rule in rules if rule["kind"] == "ChangeSystem"] == [read_with]
 
 
 async def test_a_stack_without_a_change_system_has_nothing_of_it(fake: FakeWorld) -> None:

@@ -21,7 +21,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.freezewindow import Exempt, Override, Selector
 from lockflight.api.governance import RuleStatus
-from lockflight.api.restored import Restorable
+from lockflight.api.in_force import Versioned
 from lockflight.api.tickets import ConnectorProblem
 
 _URL = r"^https?://[-A-Za-z0-9.]+(:[0-9]+)?(/[-A-Za-z0-9._~/]*)?$"
@@ -245,7 +245,7 @@ class ChangeSystemStatus(RuleStatus):
     connector: ConnectorReport | None = None
 
 
-class ChangeSystem(Restorable):
+class ChangeSystem(Versioned):
     """ServiceNow or Jira Service Management as the place where changes are approved. Only has an effect in the
     operator's namespace."""
 

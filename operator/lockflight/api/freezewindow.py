@@ -226,7 +226,9 @@ def versions_in_force(freezes: Iterable[FreezeWindow]) -> Iterator[FreezeWindow]
         if not has_edit(freeze) or freeze.spec.lift is not None:
             continue
         written = as_written(freeze)
-        decisions = {each.decision for each in freeze.status.approvals if each.generation == freeze.metadata.generation}
+        roles = {need.role for need in freeze.status.governance.approvals} if freeze.status.governance else set()
+        on_edit = (each for each in freeze.status.approvals if each.generation == freeze.metadata.generation)
+        decisions = {each.decision for each in on_edit if each.role in roles}
         # Who rejects a lift wants the freeze to stay as it is.
         is_rejected = "Rejected" in decisions and written.spec.lift is None
         spec = written.spec.with_fields(lift=None)

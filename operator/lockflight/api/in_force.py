@@ -85,6 +85,12 @@ def has_edit(obj: object) -> bool:
     return _edit_of(obj) is not None
 
 
+def generation_in_force(rule: Versioned) -> int:
+    """The generation to which the rule's ``spec`` belongs."""
+    edit = _edit_of(rule)
+    return edit.approved_generation if edit else int(vars(rule)["metadata"].generation)
+
+
 def as_written(obj: _T) -> _T:
     """The object with the spec that is stored, approved or not."""
     edit = _edit_of(obj)

@@ -27,6 +27,7 @@ from lockflight.operations.freezes import (
     trains_frozen_by,
     wall_clock,
 )
+from lockflight.operations.manifests import Manifest
 
 
 @click.group(cls=Group)
@@ -277,11 +278,29 @@ def _place(app: App, environment: str, application: str | None, reason: dict[str
     before = part.get("hold") if application else manifest["spec"].get("hold")
     if before == reason:
         output.show_object(app, manifest, ENVIRONMENT.plural, "unchanged")
+        if reason is None:
+            _note_approved_hold(app, manifest, application)
         return
     change: dict[str, object] = {"hold": reason}
     if application:
         # Remove the application's entry if it is now empty.
         is_kept = reason is not None or "values" in part
         change = {"applications": {application: {"hold": reason} if is_kept else None}}
-    result = "held" if reason else "no longer held"
-    output.show_object(app, edit(app, ENVIRONMENT, manifest, change), ENVIRONMENT.plural, result)
+    edited = edit(app, ENVIRONMENT, manifest, change)
+    result = "held" if reason else "still held" if _is_held(edited, application) else "no longer held"
+    output.show_object(app, edited, ENVIRONMENT.plural, result)
+    if reason is None:
+        _note_approved_hold(app, edited, application)
+
+
+def _is_held(manifest: Manifest, application: str | None) -> bool:
+    """Whether the version of an environment that is in force has this hold."""
+    spec = parse(Environment, manifest).spec
+    settings = (spec.applications or {}).get(application) if application else spec
+    return settings is not None and settings.hold is not None
+
+
+def _note_approved_hold(app: App, manifest: Manifest, application: str | None) -> None:
+    if _is_held(manifest, application):
+        command = app.command(f"rule approve lfenv/{manifest['metadata']['name']}")
+        output.note(f"the hold was approved, so its end needs approval, too. Others run: {command}")

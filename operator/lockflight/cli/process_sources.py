@@ -326,7 +326,7 @@ def read_cluster(app: App) -> Source:
     """The rules of all namespaces, and RBAC if the caller may read it. Raises CliError."""
     cluster = Source("the cluster", {key_of(rule): rule for rule in list_rules(app)})
     with suppress(ForbiddenError, NotFoundError):
-        cluster.change_systems = {each.metadata.name: each for each in list_all(app, ChangeSystem, None)}
+        cluster.change_systems = {each.metadata.name: as_written(each) for each in list_all(app, ChangeSystem, None)}
     try:
         for kind in (*_ROLE_KINDS, *_BINDING_KINDS):
             for item in app.api.items(f"{RBAC}/{kind.lower()}s"):

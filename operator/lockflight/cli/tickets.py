@@ -16,6 +16,7 @@ from pydantic import ValidationError
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import ChangeType, RiskLevel, RoleCount
 from lockflight.api.environment import Environment
+from lockflight.api.in_force import as_written
 from lockflight.api.kinds import BY_NAME
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
@@ -149,7 +150,7 @@ def _system(app: App, name: str | None, path: str | None, root: str) -> ChangeSy
     if isinstance(manifest.get("metadata"), dict):
         manifest["metadata"] = {"namespace": root, **manifest["metadata"]}
     try:
-        system = ChangeSystem.model_validate(manifest)
+        system = as_written(ChangeSystem.model_validate(manifest))
     except ValidationError as error:
         first = error.errors()[0]
         msg = f"{path or name} is not a valid ChangeSystem: {'.'.join(map(str, first['loc']))}: {first['msg']}"

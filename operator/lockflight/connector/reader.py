@@ -14,6 +14,7 @@ import structlog
 from lockflight.api import reasons
 from lockflight.api.changerequest import Approval, ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
+from lockflight.api.in_force import generation_in_force
 from lockflight.api.tickets import ConnectorProblem, TicketApproval, TicketRecord
 from lockflight.connector import content, readings
 from lockflight.connector.cluster import Cluster
@@ -180,7 +181,7 @@ class Reader:
     ) -> readings.Relay:
         """While members cannot be read, holds and objections still get through, and all else stays as it is."""
         change, record, spec, old = polled.change, polled.record, system.spec, polled.record.reading
-        is_same_spec = old is not None and old.system_generation == system.metadata.generation
+        is_same_spec = old is not None and old.system_generation == generation_in_force(system)
         try:
             since = self._roster.round if readings.has_new_votes(change, record, reading, spec) else since
             reading = await self._roster.checked(spec, tickets, reading, since, readings.needed_roles(change))

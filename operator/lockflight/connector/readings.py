@@ -9,6 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import BEGUN, Approval, ChangeRequest
 from lockflight.api.changesystem import ChangeSystem, ChangeSystemSpec, SystemType
 from lockflight.api.common import ChangeType
+from lockflight.api.in_force import generation_in_force
 from lockflight.api.tickets import (
     MAX_APPROVERS,
     MAX_REFUSAL_LENGTH,
@@ -160,7 +161,7 @@ def ticket_reading(
             approval = None
     return TicketReading(
         at=now,
-        system_generation=system.metadata.generation,
+        system_generation=generation_in_force(system),
         state=_state(reading),
         stage=stage,
         approval=approval or TicketApproval.PENDING,

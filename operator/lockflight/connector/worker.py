@@ -12,6 +12,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem, ChangeSystemSpec, ConnectorReport
 from lockflight.api.common import ChangeType, find
+from lockflight.api.in_force import generation_in_force
 from lockflight.api.tickets import ConnectorProblem
 from lockflight.connector.cluster import Cluster
 from lockflight.connector.importer import IMPORT_INTERVAL as IMPORT_INTERVAL
@@ -98,7 +99,9 @@ class Worker:
         """Returns whether there may be more to do at once. Raises PortError if the cluster does not answer."""
         system = self._cluster.systems.get(self._name)
         ready = find(system.status.conditions, reasons.READY) if system else None
-        if not system or not ready or (ready.status, ready.observed_generation) != ("True", system.metadata.generation):
+        if not system or not ready or ready.status != "True":
+            return False
+        if ready.observed_generation not in (system.metadata.generation, generation_in_force(system)):
             return False
         tickets = await self._connect(system)
         if tickets is not None:
@@ -115,7 +118,7 @@ class Worker:
     async def _connect(self, system: ChangeSystem) -> TicketSystem | None:
         """Starts anew when the ChangeSystem or its Secret has changed."""
         meta, now, name = system.metadata, self._clock.now(), system.spec.secret_ref.name
-        version = meta.uid, meta.generation
+        version = meta.uid, generation_in_force(system)
         if isinstance(self._opened_with, tuple) and self._opened_with[0] == version and now < self._secret_at:
             return self._tickets
         secret: Mapping[str, bytes] | None = None

@@ -6,8 +6,10 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import Condition, condition, find, merge
+from lockflight.api.in_force import as_approved, generation_in_force, has_edit
+from lockflight.policy.gates.rules import rule_digest
 from lockflight.ports.operator import Severity
-from lockflight.workflow.gather.rule_objects import freeze_or_calendar_approvals
+from lockflight.workflow.gather.rule_objects import freeze_or_calendar_approvals, stays_in_force
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
 
@@ -30,8 +32,12 @@ async def reconcile(deps: Deps, system: ChangeSystem) -> datetime | None:
         return None
     approvals, approved = await freeze_or_calendar_approvals(deps, system)
     unapproved = next((each for each in approved if each.status != "True"), None)
+    generation, needs = meta.generation, approvals["governance"].approvals if approvals["governance"] else ()
+    if unapproved and has_edit(system) and await stays_in_force(deps, system, needs, rule_digest(as_approved(system))):
+        # With the edit's generation, a connector of an earlier version would send its login to an unapproved address.
+        unapproved, generation = None, generation_in_force(system)
     reason, message = (unapproved.reason, unapproved.message) if unapproved else (reasons.VALID, "it can be used")
-    ready = condition(reasons.READY, unapproved is None, reason, message, generation=meta.generation, now=now)
+    ready = condition(reasons.READY, unapproved is None, reason, message, generation=generation, now=now)
     requested, connected = _request_time(system, now), _connected(system, now)
     conditions = merge(status.conditions, [ready, connected, *approved])
     await write_status(

@@ -37,7 +37,7 @@ from lockflight.policy.access.ladder import HIGHEST_LEVEL, is_cluster_component,
 from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.environments.configuration import pending_condition
-from lockflight.policy.environments.effective import baseline_problems, merge_baseline, upstream_environments
+from lockflight.policy.environments.effective import baseline_problems, upstream_environments
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
 from lockflight.policy.environments.waves import removed_targets
@@ -358,8 +358,8 @@ async def _declared_bindings(
     grants = permanent_grants(effective.spec.access or ())
     if has_edit(environment) or has_edit(effective.baseline):
         # Revoking access needs no approval.
-        edited = merge_baseline(as_written(environment), as_written(effective.baseline), ())
-        grants = without_revoked(grants, permanent_grants(edited.spec.access or ()))
+        edited = (as_written(rule) for rule in (environment, effective.baseline) if rule is not None)
+        grants = without_revoked(grants, permanent_grants(each for rule in edited for each in rule.spec.access or ()))
     counts = not effective.problems and await rule_objects.environment_rules_approved(deps, environment, effective)
     return (*grants, *timed), counts, next_change
 

@@ -123,3 +123,55 @@ async def test_an_emergency_cannot_edit_its_way_through_a_freeze(company: Compan
     company.decide("FreezeWindow", "payments", "audit", "carl", "cora")
     await company.advance(minutes=5)
     assert await company.running("production") == {"app": "1.0.1"}
+
+
+@pytest.mark.parametrize(("role", "then_runs"), [("ecab", "1.0.0"), ("cab", "1.0.1")])
+async def test_only_those_who_approve_rules_end_a_wider_freeze(company: Company, role: str, then_runs: str) -> None:
+    await company.create("FreezeWindow", "audit", {**FREEZE, "end": "2027-01-31T00:00:00"})
+    await _edit_freeze(company, end="2027-03-01T00:00:00")
+    company.decide("FreezeWindow", "payments", "audit", "erin", role=role, decision="Rejected")
+    await _emergency(company)
+    assert await company.running("production") == {"app": then_runs}
+
+
+async def test_unhold_says_that_an_approved_hold_stays(company: Company) -> None:
+    await company.run("petra", "hold --env production --reason migration")
+    assert "no longer held" in await company.run("petra", "unhold --env production")
+    await company.run("petra", "hold --env production --reason migration")
+    await company.approve_rules()
+    said = await company.run("petra", "unhold --env production")
+    assert "no longer held" not in said
+    assert "rule approve lfenv/production" in said
+
+
+async def test_approvers_learn_that_a_larger_quorum_applies_to_all_rules(company: Company) -> None:
+    await company.edit_rule("Environment", "production", governance={"approvals": [{"role": "cab", "count": 3}]})
+    assert "even emergencies wait" in company.read("env", "show", "production").stderr
+    await _emergency(company)
+    assert await company.running("production") == {"app": "1.0.1"}
+
+
+async def test_the_plan_names_a_freeze_that_an_edit_has_made_longer(company: Company) -> None:
+    release = await company.tested("1.1.0")
+    await company.create("FreezeWindow", "audit", {**FREEZE, "end": "2027-01-31T00:00:00"})
+    await _edit_freeze(company, end="2027-02-24T00:00:00")
+    assert "audit: freeze payments/audit, until" in company.read("plan", release, "--env", "production").output
+
+
+async def test_a_new_tier_voids_no_approval_of_an_emergency(company: Company) -> None:
+    uat = (await company.raw("Environment", "uat"))["spec"]
+    await company.edit("Environment", "production", promotesFrom=["system-test"])
+    await company.delete("Environment", "uat")
+    await company.settle()
+    await company.approve_rules()
+    fix = await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    await company.emergency("inc", fix, "HelmRollback")
+    await company.settle()
+    await company.approve("inc", "erin", role="ecab")
+    await company.advance(minutes=5)
+    await company.create("Environment", "uat", uat)
+    await company.edit("Environment", "production", promotesFrom=["uat"])
+    await company.settle()
+    await company.promote(fix, "production")
+    await company.advance(minutes=5)
+    assert await company.running("production") == {"app": "1.0.1"}

@@ -106,13 +106,23 @@ def describe_versions(rule: Rule) -> str | None:
     if in_force is None or not has_edit(rule) or (is_processed and rule.status.plan_digest == in_force.plan_digest):
         return None
     stays, approved = f"version {in_force.generation} stays in force", find(rule.status.conditions, reasons.APPROVED)
-    if rejection := rejection_of(rule):
-        return f"{stays}, because {rejection.by} has rejected version {generation}"
-    if is_processed and approved is not None and approved.reason == reasons.EDIT_INVALID:
-        return approved.message
     is_applied_too = isinstance(rule, FreezeWindow) and len(tuple(versions_in_force([rule]))) > 1
     both = ", and whatever either of them freezes is frozen" if is_applied_too else ""
-    return f"{stays} until version {generation} is approved{both}"
+    if rejection := rejection_of(rule):
+        return f"{stays}, because {rejection.by} has rejected version {generation}{both}"
+    if is_processed and approved is not None and approved.reason == reasons.EDIT_INVALID:
+        return approved.message
+    return f"{stays} until version {generation} is approved{both}{_effect_of_governance(rule)}"
+
+
+def _effect_of_governance(rule: Rule) -> str:
+    """A warning if the edit requires more approvals of rules."""
+    if not isinstance(rule, Environment) or (edited := as_written(rule).spec.governance) is None:
+        return ""
+    before = {need.role: need.count for need in rule.spec.governance.approvals} if rule.spec.governance else {}
+    if all(need.count <= before.get(need.role, 0) for need in edited.approvals):
+        return ""
+    return "; after that, even emergencies wait until the other rules have as many approvals as it requires"
 
 
 def changed_settings(rule: Rule) -> list[Setting]:

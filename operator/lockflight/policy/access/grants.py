@@ -69,13 +69,18 @@ def permanent_grants(access: Iterable[Access]) -> tuple[Grant, ...]:
 
 
 def without_revoked(grants: Iterable[Grant], edited: Sequence[Grant]) -> tuple[Grant, ...]:
-    """``grants`` without the subjects to which an edit gives less access, or none."""
+    """``grants`` with no more access for each subject than an edit gives it."""
+    subjects: dict[AccessLevel, set[RbacSubject]] = {}
+    for grant in grants:
+        for subject in grant.subjects:
+            if levels := [each.level for each in edited if subject in each.subjects]:
+                level = min(grant.level, max(levels, key=_rank), key=_rank)
+                subjects.setdefault(level, set()).add(subject)
+    return tuple(Grant(level, frozenset(subjects[level])) for level in sorted(subjects, key=_rank))
 
-    def remaining(grant: Grant) -> Grant:
-        kept = {subject for each in edited if each.level.rank >= grant.level.rank for subject in each.subjects}
-        return Grant(grant.level, grant.subjects & kept)
 
-    return tuple(grant for grant in map(remaining, grants) if grant.subjects)
+def _rank(level: AccessLevel) -> int:
+    return level.rank
 
 
 def rbac_subject(subject: AccessSubject) -> RbacSubject:

@@ -337,7 +337,8 @@ class _Planner:
         status = manifest["status"]
         if objection := self._trail.objection(obj):
             # A stricter version may have replaced the one that was in force.
-            in_force = status.pop("inForce", None)
+            stays = self._trail.keeps_version_in_force(obj)
+            in_force = None if stays else status.pop("inForce", None)
             if in_force and in_force["generation"] != manifest["metadata"]["generation"]:
                 # The record of this generation says that the earlier one stays in force.
                 manifest["metadata"]["generation"] += 1
@@ -347,7 +348,10 @@ class _Planner:
                     status.setdefault("approvals", []).append(_recorded_decision(spec))
             last = max((row.get("generation", 0) for row in status.get("approvals", ())), default=0)
             manifest["metadata"]["generation"] = max(manifest["metadata"]["generation"], last + 1)
-            self._note(key, f"has to be approved again, if it needs approvals: {objection}")
+            needs = (
+                "has an edit that has to be approved" if stays else "has to be approved again, if it needs approvals"
+            )
+            self._note(key, f"{needs}: {objection}")
         if isinstance(obj, Environment):
             self._forget_targets(key, obj, status)
             self._mark_unknown_targets(key, obj, status)

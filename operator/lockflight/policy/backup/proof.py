@@ -16,10 +16,11 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.kinds import AnyObject, Living
+from lockflight.api.in_force import InForce
+from lockflight.api.kinds import AnyObject, Living, Rule
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Passage
-from lockflight.policy.audit.chain import AuditEntry, identity, verify_records
+from lockflight.policy.audit.chain import STAYS_IN_FORCE, AuditEntry, identity, verify_records
 from lockflight.policy.backup.format import Backup, BackupError
 from lockflight.policy.records import change_entries, promotion_entries, rule_entries
 
@@ -111,6 +112,16 @@ class Trail:
         """Why the decisions in an object cannot be taken as they are; None if they can."""
         if later := self.later_by_uid.get(obj.metadata.uid):
             return f"it changed after the backup ({describe(later[0])})"
+        return self._unproven(obj)
+
+    def keeps_version_in_force(self, obj: Living) -> bool:
+        """Whether the backup proves that version of a rule, and later records are only about edits that wait."""
+        in_force = obj.status.in_force if isinstance(obj, Rule) else None
+        if in_force is None or self._unproven(obj):
+            return False
+        return all(_is_about_waiting_edit(spec, in_force) for spec in self.later_by_uid.get(obj.metadata.uid, ()))
+
+    def _unproven(self, obj: Living) -> str | None:
         for entry in _decisions(obj):
             record = self.signed.get(entry.id)
             if record is None or not _agree(entry, record):
@@ -186,6 +197,15 @@ def _concerned(spec: AuditRecordSpec) -> Iterator[str]:
         if change.get("type") == "Standard":
             # Its uses are limited.
             yield from (rule["uid"] for rule in spec.facts.get("rules", ()) if rule["kind"] == "StandardChange")
+
+
+def _is_about_waiting_edit(spec: AuditRecordSpec, in_force: InForce) -> bool:
+    facts = spec.facts
+    if spec.action is AuditAction.RULES_CHANGED:
+        return facts.get(STAYS_IN_FORCE) == in_force.generation
+    is_decision = spec.action in (AuditAction.APPROVED, AuditAction.REFUSED, AuditAction.WITHDRAWN)
+    is_other_generation = facts.get("generation") not in (None, in_force.generation)
+    return is_decision and is_other_generation and facts.get("planDigest") not in (None, in_force.plan_digest)
 
 
 def _decisions(obj: Living) -> Iterable[AuditEntry]:

@@ -22,6 +22,7 @@ from lockflight.api.environment import (
 )
 from lockflight.api.environment_rules import DataClass, DataRules, DriftMode, DriftRules
 from lockflight.api.evidence import PULL_REQUEST
+from lockflight.api.in_force import as_written
 from lockflight.api.routes import RouteRules
 from lockflight.policy.access import ladder
 from lockflight.policy.access.ladder import merge_programs
@@ -148,10 +149,33 @@ def normal_change_approvals(rule: NormalChange, risk: RiskLevel) -> tuple[RoleCo
 
 
 def upstream_environments(environment: Environment, stack: Sequence[Environment]) -> tuple[str, ...]:
-    """The upstream environments in force: one that joins the approved ones counts once that is approved, too."""
+    """The upstream environments in force: one beside or after the approved ones counts once that is approved, too."""
     declared, in_force = declared_upstream(environment, stack), environment.status.in_force
     approved = in_force.promotes_from if in_force and environment.spec.promotes_from is None else None
-    return approved if approved and set(approved) <= set(declared) else declared
+    if approved and (set(approved) <= set(declared) or set(approved) <= _lower_at_approval(environment, stack)):
+        return approved
+    return declared
+
+
+def _lower_at_approval(environment: Environment, stack: Sequence[Environment]) -> set[str]:
+    """The lower environments that existed when this one was approved. One created again may have another tier."""
+    status = environment.status
+    sealed = status.in_force.approvals if status.in_force else ()
+    approved_at = min((row.at for row in status.observed if row.index in sealed), default=None)
+    if approved_at is None:
+        return set()
+    lower = (e.metadata for e in stack if Tier.LOCAL.rank < e.spec.tier.rank < environment.spec.tier.rank)
+    return {each.name for each in lower if each.creation_timestamp and each.creation_timestamp <= approved_at}
+
+
+def _bypassed(environment: Environment, stack: Sequence[Environment]) -> tuple[Environment, ...]:
+    """The bypassed environments, except new ones whose place on the path only waits for approval."""
+    bypassed = bypassed_environments(environment, stack, lambda e: upstream_environments(e, stack))
+    if not bypassed or environment.status.in_force is None or not environment.status.in_force.approvals:
+        return bypassed
+    after_approval = bypassed_environments(environment, stack, lambda e: declared_upstream(as_written(e), stack))
+    names = _lower_at_approval(environment, stack) | {each.metadata.name for each in after_approval}
+    return tuple(each for each in bypassed if each.metadata.name in names)
 
 
 def declared_upstream(environment: Environment, stack: Sequence[Environment]) -> tuple[str, ...]:
@@ -448,7 +472,7 @@ def _check_upstream(
     if cycle:
         problems.refuse("promotesFrom", f"a cycle, {' → '.join(cycle)}", "free of cycles")
         return
-    bypassed = bypassed_environments(environment, stack, lambda e: upstream_environments(e, stack))
+    bypassed = _bypassed(environment, stack)
     if bypassed:
         names = ", ".join(e.metadata.name for e in bypassed)
         tiers = " and ".join(dict.fromkeys(e.spec.tier for e in bypassed))

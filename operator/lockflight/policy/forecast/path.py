@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from lockflight.api import reasons
 from lockflight.api.common import MAX_DURATION, Tier, parse_duration
 from lockflight.api.environment import Require
+from lockflight.api.freezewindow import versions_in_force
 from lockflight.api.promotion import Outcome, Phase, Promotion, PromotionStatus, WaitingFor
 from lockflight.api.release import Passage, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
@@ -115,7 +116,7 @@ def _freezes_on_the_way(
     """The freezes of this environment, and of no other tier, in ``period``."""
     application = s.release.spec.application if s.release else ""
     target = Target(effective.name, effective.spec.tier, application)
-    for freeze in (*s.freezes, *critical_freezes(calendar, period.start)):
+    for freeze in (*versions_in_force(s.freezes), *critical_freezes(calendar, period.start)):
         if freeze_selects(freeze, target) and period.start < period.end:
             yield from freeze_times(freeze, period)
 

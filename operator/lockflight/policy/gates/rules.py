@@ -11,7 +11,7 @@ from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.environment import Environment
 from lockflight.api.identities import NO_IDENTITIES, Identities
 from lockflight.api.in_force import as_approved, as_written, has_edit
-from lockflight.api.kinds import BY_NAME
+from lockflight.api.kinds import BY_NAME, Rule
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.analysis.rules import invalid_queries
@@ -22,7 +22,7 @@ from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
+from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
 
 
 @needs_release_and_environment
@@ -45,7 +45,23 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     invalid, change = invalid_queries(inputs.environment), inputs.snapshot.change
     if invalid and not (inputs.rollback or inputs.removal or (change is not None and is_emergency(change))):
         return waiting(reasons.QUERY_INVALID, f"environment {inputs.effective.name}: {invalid}")
+    s = inputs.snapshot
+    rules = (inputs.effective.baseline, s.environment, s.calendar, s.standard_change, s.change_system)
+    changing = next((rule for rule in rules if rule is not None and _is_about_to_change(rule)), None)
+    if changing is not None and s.promotion.status.execution is None:
+        name = f"{changing.kind} {changing.metadata.namespace}/{changing.metadata.name}"
+        message = f"the operator has yet to count the latest approvals of {name}"
+        return waiting(reasons.CANNOT_EVALUATE, message, now + RECHECK_INTERVAL)
     return passed(f"meets the rules of tier {inputs.effective.spec.tier}")
+
+
+def _is_about_to_change(rule: Rule) -> bool:
+    """Whether approvals that the operator has not seen yet may put another version in force."""
+    status = rule.status
+    if status.in_force is None or status.in_force.plan_digest == status.plan_digest:
+        return False
+    unseen = sum(entry.decision == "Approved" for entry in status.approvals[len(status.observed) :])
+    return unseen >= max((need.count for need in status.missing_approvals or ()), default=1)
 
 
 _COMMANDS: Final = 3

@@ -6,6 +6,7 @@ from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import find
+from lockflight.api.in_force import as_approved, generation_in_force
 from lockflight.api.promotion import WaitingFor
 from lockflight.api.tickets import RoleBasis, TicketApproval, TicketReading, TicketRecord, TicketStage
 from lockflight.policy.approvals.decisions import rule_approvals
@@ -64,7 +65,7 @@ def reading_valid_until(s: Snapshot, now: datetime) -> datetime | None:
     ticket, system = current_ticket(s.change) if s.change else None, s.change_system
     if ticket is None or ticket.reading is None or system is None:
         return None
-    return fresh_until(ticket, now) if ticket.reading.system_generation == system.metadata.generation else None
+    return fresh_until(ticket, now) if ticket.reading.system_generation == generation_in_force(system) else None
 
 
 def needs_reading(s: Snapshot, now: datetime, until: datetime | None = None) -> bool:
@@ -206,7 +207,7 @@ def _why_unusable(inputs: GateInput, name: str) -> str | None:
     needs = required_rule_approvals(inputs.effective)
     if not needs:
         return None
-    digest = rule_digest(system)
+    digest = rule_digest(as_approved(system))
     status = RuleStatus(system, digest, rule_approvals(system, needs, digest, s.stack).count(s.rights))
     return None if status.approved else f"{status.missing}: {status.approve_command}"
 

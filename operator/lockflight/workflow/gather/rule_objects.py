@@ -180,7 +180,7 @@ async def environment_approvals(
     problem = _problem_of_edit(deps, written, effective, stack) if has_edit(environment) else ""
     versions = await decide_version(deps, environment, ballot, ballot, promotes_from=upstream, is_valid=not problem)
     digest_in_force = rule_digest(as_approved(environment), effective.promotes_from) if versions.edit_waits else ""
-    stays = await _stays_in_force(deps, environment, required_rule_approvals(effective), digest_in_force)
+    stays = await stays_in_force(deps, environment, required_rule_approvals(effective), digest_in_force)
     return _status_fields(deps, written, versions, None, problem, stays=stays)
 
 
@@ -208,7 +208,7 @@ async def _baseline_approvals(deps: Deps, baseline: Environment) -> tuple[dict[s
     is_approved = RuleStatus(written, digest, versions.count).approved and not versions.edit_waits
     governance = written.spec.governance if is_approved or not needs else baseline.status.governance
     needs_in_force = merge_role_counts(baseline_rule_approvals(baseline))
-    stays = await _stays_in_force(deps, baseline, needs_in_force, baseline_digest(as_approved(baseline), identities))
+    stays = await stays_in_force(deps, baseline, needs_in_force, baseline_digest(as_approved(baseline), identities))
     return _status_fields(deps, written, versions, governance, problem or "", stays=stays)
 
 
@@ -244,7 +244,7 @@ async def freeze_or_calendar_approvals(
     stacks = (each.metadata.namespace for each in governed)
     everywhere = new_rule_approvals(written, all_needs if needs else (), digest, *stacks)
     versions = await decide_version(deps, rule, own, everywhere, is_valid=not problem)
-    stays = await _stays_in_force(deps, rule, needs, rule_digest(rule))
+    stays = await stays_in_force(deps, rule, needs, rule_digest(rule))
     return _status_fields(deps, written, versions, Governance(approvals=needs) if needs else None, problem, stays=stays)
 
 
@@ -285,7 +285,7 @@ async def _count_approvals(
     return RuleStatus(rule, digest, await _count(deps, rule_approvals(rule, needs, digest, *stacks), fresh=fresh))
 
 
-async def _stays_in_force(deps: Deps, rule: RuleObject, needs: Sequence[RoleCount], digest: str) -> bool:
+async def stays_in_force(deps: Deps, rule: RuleObject, needs: Sequence[RoleCount], digest: str) -> bool:
     """Whether gate Rules accepts the last approved version, for which it computes ``digest``."""
     if rule.status.in_force is None or rule.status.in_force.plan_digest != digest:
         return False

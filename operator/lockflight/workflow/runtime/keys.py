@@ -287,7 +287,8 @@ def _outline(obj: AnyObject) -> object:
 
 def relevant(obj: AnyObject) -> tuple[object, ...]:
     """The part of an object that other reconciliations depend on."""
-    return obj.metadata.uid, obj.metadata.generation, version_in_force(obj), _of_status(obj)
+    seen_approvals = len(obj.status.observed) if isinstance(obj, Rule) else None
+    return obj.metadata.uid, obj.metadata.generation, version_in_force(obj), seen_approvals, _of_status(obj)
 
 
 def version_in_force(obj: AnyObject) -> InForce | None:
