@@ -63,9 +63,10 @@ class RouteStatus(Schema):
     change: ObjectName | None = Field(None, description="The change that permits the route.")
     replaces: Replacement | None = None
     requested: RouteKind | None = Field(None, description="A route that was asked for, but is not permitted yet.")
+    needs_train: bool | None = Field(None, description="true: a hotfix that the calendar does not exempt from trains.")
     displaces: ObjectName | None = Field(
         None, description="In a promotion: the Release with a higher version that has to make way for it."
     )
     warnings: Warnings | None = Field(
-        None, description="In a promotion: why a test in this environment says less about production than usual."
+        None, description="In a promotion or a change: why a test says less about production than usual."
     )

@@ -35,6 +35,7 @@ from lockflight.cli.reopen import reopen, schedule_of, schedule_options
 from lockflight.operations import changes
 from lockflight.operations.changes import check_fit, completed, default_name, possible_draft, rollback_plan
 from lockflight.operations.reading import zone_of_stack
+from lockflight.operations.replacements import find_replacement, next_steps
 from lockflight.policy.approvals.required import lacks_submission
 
 
@@ -116,6 +117,11 @@ def impact_options(function: Callable[..., None]) -> Callable[..., None]:
 def _impact(security: str | None, customers: str | None, downtime: str | None) -> dict[str, str] | None:
     fields = {"security": security, "customers": customers, "downtime": downtime}
     return {key: value for key, value in fields.items() if value} or None
+
+
+_replaces_option = click.option(
+    "--replaces", metavar="RELEASE", help="After the cut-off: the candidate whose place on its train the release takes."
+)
 
 
 @click.group(cls=Group)
@@ -282,6 +288,7 @@ def _external(text: str) -> ExternalRef:
     "--standard", metavar="PATTERN", help="Base the change on this StandardChange. [default: a normal change]"
 )
 @click.option("--hotfix", metavar="DEFECT", help="Declare the release a hotfix for this defect.")
+@_replaces_option
 @schedule_options
 @click.option(
     "--name",
@@ -315,6 +322,7 @@ def new(
     applications: Sequence[str],
     strategy: str | None,
     steps: Sequence[str],
+    replaces: str | None = None,
 ) -> None:
     """Draft a change with everything that a CAB asks for, and show it.
 
@@ -342,6 +350,7 @@ def new(
     if strategy or steps:
         statements["rollbackPlan"] = _plan(drafted, strategy, steps)
     spec = completed(drafted, {**statements, "schedule": schedule})
+    spec = completed(spec.dump(), _replacement(app, spec, replaces))
     called = name or (default_name(app, release_name, environments[0], standard) if release_name else None)
     check_fit(app, spec, called)
     called = make(app, ChangeRequest, called, spec.dump(), prefix="chg-")["metadata"]["name"]
@@ -359,6 +368,23 @@ def new(
         return
     show_change_diff(read_change_diff(app, change_request), zone_of_stack(app))
     output.note(f"waiting for: {change_request.status.waits_for or 'nothing'}")
+    _note_next_steps(app, change_request)
+
+
+def _replacement(app: App, spec: ChangeRequestSpec, candidate: str | None, change: str | None = None) -> dict[str, Any]:
+    """The statement for --replaces. ``change`` is the one that is edited."""
+    if not candidate:
+        return {} if candidate is None else {"replaces": None}
+    is_ordinary = spec.type is ChangeType.NORMAL and spec.hotfix is None and not spec.removes
+    if not (is_ordinary and spec.release and len(spec.environments) == 1):
+        msg = "--replaces is only for a normal change without --hotfix that deploys one release to one environment"
+        raise click.UsageError(msg)
+    return {"replaces": find_replacement(app, spec.release, spec.environments[0], candidate, change).dump()}
+
+
+def _note_next_steps(app: App, change: ChangeRequest) -> None:
+    for step in next_steps(app, change):
+        output.note(f"next: {step}")
 
 
 def _drafted(app: App, name: str, environments: Sequence[str], standard: str | None) -> dict[str, Any]:
@@ -385,6 +411,7 @@ def _plan(spec: Mapping[str, Any], strategy: str | None, steps: Sequence[str]) -
 @click.option("--strategy", type=click.Choice([s.value for s in Strategy]), help="Rollback strategy.")
 @click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order. Replaces all steps.")
 @schedule_options
+@_replaces_option
 @click.option("--normal", is_flag=True, help="Make a standard change a normal one, which people approve.")
 @yes_option
 @command_options
@@ -408,6 +435,8 @@ def edit(app: App, /, *, change: str, yes: bool, **given: Any) -> None:
             return
     written, is_changed = changes.edit_change(app, shown, statements)
     output.show_object(app, written, CHANGE_REQUEST.plural, "edited" if is_changed else "unchanged")
+    if given.get("replaces") and not app.as_data:
+        _note_next_steps(app, parse(ChangeRequest, written))
     if is_changed and lacks_submission(parse(ChangeRequest, written)):
         output.note(
             f"a program created it, so a person has to submit this version: {app.command(f'change submit {change}')}"
@@ -430,4 +459,6 @@ def _edits(app: App, shown: ChangeRequest, given: Mapping[str, Any]) -> dict[str
         statements["schedule"] = {"end": end}
     elif schedule := schedule_of(app, start, end):
         statements["schedule"] = schedule
+    spec = shown.spec.with_fields(type=ChangeType.NORMAL) if given["normal"] else shown.spec
+    statements |= _replacement(app, spec, given.get("replaces"), shown.metadata.name)
     return statements | (changes.as_normal(shown) if given["normal"] else {})

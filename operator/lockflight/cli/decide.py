@@ -45,8 +45,9 @@ from lockflight.insight.views.rule import changed_settings, describe_versions
 from lockflight.operations.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
-from lockflight.operations.reading import zone_of_stack
+from lockflight.operations.reading import readable_release, zone_of_stack
 from lockflight.policy.approvals.conditions import list_conditions
+from lockflight.policy.changes.route_status import route_lines
 
 F = TypeVar("F", bound=Callable[..., Any])
 Decision = Choice
@@ -405,17 +406,19 @@ def sign_off(app: App, /, *, promotion: str, refuse: bool, revoke: bool, **given
     result = "signed off" if decision == "Approved" else None
     decider = Decider(app)
     matter = decider.read(PROMOTION, promotion, SIGN_OFFS)
-    subject = _subject(decider, matter, partial(_show_promotion, cast("Promotion", matter.subject)))
+    subject = _subject(decider, matter, partial(_show_promotion, app, cast("Promotion", matter.subject)))
     written = decide(app, subject, decision, DecisionOptions(**given), question=f"{verb} {promotion}", result=result)
     if app.as_data and written is not None:
         output.show_data(app, written)
 
 
-def _show_promotion(promotion: Promotion) -> None:
+def _show_promotion(app: App, promotion: Promotion) -> None:
     status, phase = promotion.status, promotion.status.phase or Phase.WAITING
     output.heading(f"{promotion.metadata.name}: {phase.value}")
     output.line(f"release {promotion.spec.release_ref.name}, digest {output.short(status.release_digest)}", 2)
     output.line(f"environment {promotion.spec.environment_ref.name}", 2)
+    for text in route_lines(readable_release(app, promotion.spec.release_ref.name), promotion):
+        output.line(text, 2)
     for result in status.verification:
         output.line(f"verification {result.name}: {result.state}{' ' + result.message if result.message else ''}", 2)
     for entry in status.sign_offs:

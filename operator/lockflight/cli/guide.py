@@ -54,6 +54,7 @@ AUDIENCES: Final = (
         "On call and release managers",
         {
             "rollback, emergency": "Go back, or deploy a fix during an incident",
+            "bring-back": "Return to testing what a fix has displaced",
             "abort, canary, remove": "Stop or steer a deployment; uninstall",
             "freeze, hold, unhold": "Keep deployments from starting",
             "calendar, train": "See what goes live when",

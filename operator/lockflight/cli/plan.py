@@ -20,6 +20,7 @@ from lockflight.cli.rights import RoleHolders
 from lockflight.cli.stack_objects import calendars_of_production, read_stack, zone_of_calendars
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.promotion import describe_wait
+from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.forecast.outlook import Outlook
 from lockflight.policy.forecast.path import GatesAtTime, PathStage, ReleasePath, forecast_path, gates_at_time
 from lockflight.policy.terms.verdicts import NamedVerdict
@@ -54,7 +55,8 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
     gates_then = _then(objects, release_object, path, parse_time(day)) if day else None
     role_holders = RoleHolders(app)
     if app.as_data:
-        output.show_data(app, _data(path, gates_then, role_holders))
+        route = release_object.status.route
+        output.show_data(app, _data(path, gates_then, role_holders) | ({"route": route.dump()} if route else {}))
         return
     zone, fates = zone_of_calendars(calendars_of_production(objects)), objects.train_content().fates
     problems = tuple(_frozen_schedules(objects, release_object, environment))
@@ -66,6 +68,8 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
             output.line(f"earliest start with another schedule: {output.at(path.start, zone)}", 2)
     else:
         _headline(path, environment, role_holders, zone)
+    for text in route_lines(release_object):
+        output.line(text, 2)
     for name in (stage.environment for stage in path.stages):
         for fate in fates.setbacks(app.namespace, path.release, name):
             output.line(f"in {name}: {fate.explain(zone)}", 2)

@@ -20,7 +20,8 @@ from lockflight.insight.views import measurements
 from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
-from lockflight.operations.reading import read_fates, readable_objects, zone_of_stack
+from lockflight.operations.reading import read_displaced, read_fates, readable_objects, readable_release, zone_of_stack
+from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.terms.internal_errors import internal_error_of
 
@@ -69,6 +70,7 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
         output.show_data(app, _dump(current, read_fates(app)) | ({"internalErrors": errors} if errors else {}))
     else:
         _explain(app, current, root, everything=everything)
+        _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
 
 
@@ -90,19 +92,23 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
     shown = open_promotions or promotions[-1:]
     ends, errors = _dead_ends(app, release, root), _internal_errors(app, release, shown)
+    route = get(app, Release, release).status.route
     if app.as_data:
         stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
         fates = read_fates(app)
         items = [_dump(each, fates) for each in shown]
         problems = {name: found for name, found in (("stops", stops), ("internalErrors", errors)) if found}
-        output.show_data(app, {"release": release, "items": items, **problems})
+        output.show_data(app, {"release": release, "items": items, **problems} | ({"route": route.dump()} if route else {}))
         return
+    if not any(each.status.route for each in shown) and not open_promotions and route is not None:
+        output.line(f"{release} {route.message}")
     for index, each in enumerate(shown):
         if index:
             click.echo()
         _explain(app, each, root, everything=everything)
     explained = {each.spec.environment_ref.name for each in shown}
     _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
+    _show_displaced(app, release)
     _show_section("Internal errors", errors)
     if not open_promotions:
         command = app.command(f"plan {release} --env ENVIRONMENT")
@@ -135,6 +141,9 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
         output.line(text, 2)
     for text in (*promotion_view.summary(current, _environment_of(app, current)), *describe_tools(current)):
         output.line(_without_repetition(text, gates, "stopped at gate"), 2)
+    release = readable_release(app, current.spec.release_ref.name)
+    for text in route_lines(release, current):
+        output.line(text, 2)
     if current.status.phase is Phase.AWAITING_SIGN_OFF:
         role = promotion_view.role_to_sign_off(current)
         output.line(f"next: {app.command(f'sign-off {current.metadata.name} --role {role}')}", 2)
@@ -155,7 +164,8 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
     )
     forecast = (_without_repetition(text, gates, "see gate") for text in promotion_view.forecast(current, zone))
     _show_section("Forecast", forecast)
-    _show_path_ahead(app, current)
+    if release is not None:
+        _show_path_ahead(current, release)
     if not (current.status.phase and current.status.phase.final):
         note_missing_operator(app, root)
 
@@ -173,11 +183,20 @@ def _environment_of(app: App, promotion: Promotion) -> Environment | None:
     return None
 
 
-def _show_path_ahead(app: App, promotion: Promotion) -> None:
-    try:
-        release = get(app, Release, promotion.spec.release_ref.name)
-    except NotFoundError:
+def _show_displaced(app: App, name: str) -> None:
+    """Where this release has displaced another one, or was displaced itself."""
+    if (release := readable_release(app, name)) is None:
         return
+    application, displaced = release.spec.application, []
+    with suppress(ForbiddenError):
+        displaced = read_displaced(app, application)
+    own = [each for each in displaced if name in (each.fix.metadata.name, each.release.metadata.name)]
+    _show_section("Displaced", map(str, own))
+    if any(each.is_due for each in own):
+        output.line(f"next: {app.command(f'bring-back {application}')}", 2)
+
+
+def _show_path_ahead(promotion: Promotion, release: Release) -> None:
     verb = "stop" if any(obstacle.waits for obstacle in release.status.obstacles) else "reject"
     _show_section(f"Later environments will {verb} this release", promotion_view.ahead(promotion, release))
 

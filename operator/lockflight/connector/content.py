@@ -13,6 +13,7 @@ from lockflight.insight.views import change as view
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.removals import data_losses, removal_notes
+from lockflight.policy.changes.route_status import change_warnings, route_rows
 from lockflight.policy.changes.story import describe_strategy, story_of
 from lockflight.policy.custody.line import custody_rows
 from lockflight.policy.plans.whole_difference import WholeChange
@@ -77,15 +78,15 @@ def history_name(change: ChangeRequest) -> str | None:
     # Mild findings change every day, and are not worth a comment.
     findings = [(each.environment, each.blocking, each.waivers) for each in change.status.scans or ()]
     text += "".join(_answers(change)) + (repr(findings) if scan_topics(change) else "")
-    text += "".join(_custody(change))
-    has_news = events or scan_topics(change) or change.status.custody
+    text += "".join((*_custody(change), *change_warnings(change)))
+    has_news = events or scan_topics(change) or change.status.custody or change_warnings(change)
     return HISTORY + sha256(text.encode(errors="replace")).hexdigest()[:12] if has_news else None
 
 
 def history_comment(change: ChangeRequest) -> str:
     """For what happens after the ticket was opened. Its fields and its attachment stay as people may have read them."""
     history = story_of(change).shortened(2 * _MAX_CONCERNS, _MAX_COMMENT)
-    lines = (*history, *_answers(change), *_findings(change), *_custody(change))
+    lines = (*history, *_answers(change), *_findings(change), *_custody(change), *change_warnings(change))
     return "\n".join(("Before you decide: this is what has happened so far. The plan is the same.", *lines))
 
 
@@ -127,6 +128,7 @@ def _facts(change: ChangeRequest, history: Iterable[str]) -> Iterator[str]:
             spec.type is ChangeType.STANDARD and spec.standard_change_ref and spec.standard_change_ref.name,
         ),
         ("Incident", incident and f"{incident.id} ({incident.severity})"),
+        *route_rows(change),
         ("Hotfix for", spec.hotfix and spec.hotfix.defect),
         ("Exception from freezes", override and f"{', '.join(override.windows)}: {override.justification}"),
         *(("Temporary access", f"{each.level} in {each.environment} for {each.duration}") for each in spec.access),

@@ -9,8 +9,9 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.operations.errors import CliError, ForbiddenError
-from lockflight.operations.objects import T, list_all
+from lockflight.insight.displaced import Displaced, find_displaced, has_displaced
+from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
+from lockflight.operations.objects import T, get, list_all
 from lockflight.operations.session import Session
 from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
@@ -82,3 +83,20 @@ def readable_objects(app: Session, model: type[T], namespace: str | None) -> Seq
     except CliError as error:
         app.note(f"skipped objects of kind {model.__name__} in {namespace or 'all'}: {error.format_message()}")
         return ()
+
+
+def readable_release(app: Session, name: str) -> Release | None:
+    """None if it was deleted, or if the caller may not read it."""
+    with suppress(NotFoundError, ForbiddenError):
+        return get(app, Release, name)
+    return None
+
+
+def read_displaced(app: Session, application: str) -> list[Displaced]:
+    """What fixes of the application have displaced in the test environments. Raises CliError."""
+    releases = [each for each in list_all(app, Release, app.namespace) if each.spec.application == application]
+    if not has_displaced(releases):
+        return []
+    environments, baselines = list_all(app, Environment, app.namespace), objects_in_root(app, Environment, app.root)
+    rules = [merge_baseline(each, baseline_for_tier(baselines, each.spec.tier), environments) for each in environments]
+    return list(find_displaced(releases, environments, rules, list_all(app, Promotion, app.namespace), app.now()))

@@ -231,10 +231,11 @@ def overview(kind: Kind, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _outline_of_release(status: Mapping[str, Any]) -> dict[str, Any]:
-    outline = _only(status, ("conditions", "digest", "trains", "obstacles", "earlierHold"))
-    # Only a release that runs somewhere can be ready for the next environment.
-    if status.get("inUse") and status.get("environments"):
-        outline["environments"] = [{**passage, "images": [], "beside": []} for passage in status["environments"]]
+    outline = _only(status, ("conditions", "digest", "trains", "route", "obstacles", "earlierHold"))
+    # Only a release that runs somewhere can be ready for the next environment. What a fix displaced is due later.
+    passages = status.get("environments") or ()
+    if passages and (status.get("inUse") or any(passage.get("displaced") for passage in passages)):
+        outline["environments"] = [{**passage, "images": [], "beside": []} for passage in passages]
     return outline
 
 

@@ -17,11 +17,13 @@ from lockflight.api.freezewindow import FreezePhase, FreezeWindow
 from lockflight.api.kinds import CHANGE_REQUEST, FREEZE_WINDOW, PROMOTION, RELEASE
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.insight.displaced import find_displaced, has_displaced
 from lockflight.insight.views.board import ordered
 from lockflight.insight.views.headline import change_waited_for
 from lockflight.operations.change_states import REQUESTER, why_not_answerable, why_not_cancelable, why_not_editable
 from lockflight.operations.freezes import requested_lift
 from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.route_status import successor_of, takes_train
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.promotion.canaries.requests import paused_canaries
 from lockflight.policy.terms.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES
@@ -112,13 +114,14 @@ class StackOffers:
                 offers += self._resume_canaries(promotion) + self._abort(promotion, promoted)
                 releases[promoted.metadata.name] = promoted
         offers += [offer for release in releases.values() for offer in self._hold(release)]
-        return offers + self._on_call(target, application)
+        return offers + self._bring_back(application, environment) + self._on_call(target, application)
 
     def for_release(self, release: Release) -> list[Offer]:
         """For a release: promote it to the environments that come next, and hold or resume it."""
         application = release.spec.application
         targets = [e for e in self._environments.values() if self._next_release(e, application, [release])]
-        return [*(offer for target in targets for offer in self._promote(release, target)), *self._hold(release)]
+        promote = (offer for target in targets for offer in self._promote(release, target))
+        return [*promote, *self._replace(release), *self._hold(release)]
 
     def for_promotion(self, promotion: Promotion) -> list[Offer]:
         """For a promotion: raise its change or try again, abort it, hold its release, roll back, and an emergency."""
@@ -130,6 +133,7 @@ class StackOffers:
         is_ahead = promotion.spec.action is Action.DEPLOY and _is_newer(release, self._running(target, application))
         return [
             *(self._promote(release, target) if is_ahead else ()),
+            *(self._replace(release) if is_ahead else ()),
             *self._resume_canaries(promotion),
             *self._abort(promotion, release),
             *self._hold(release),
@@ -155,6 +159,49 @@ class StackOffers:
             link = self._visit.link("edit", self._stack, change.metadata.name)
             return [Offer(f"Edit the change for {version}", link, "primary")]
         return []
+
+    def _replace(self, release: Release) -> list[Offer]:
+        """For a release that has missed the cut-off of a train that has not left."""
+        if _RAISE not in self._rights or release.status.route is not None or not release.status.trains:
+            return []
+        offers = []
+        for name, target in self._environments.items():
+            is_allowed = target.spec.tier is Tier.PRODUCTION and name in self._promotes_to
+            routes = self._objects.rules_of(target).spec.routes if is_allowed else None
+            if routes and routes.replacement_approvals and (candidate := self._candidate_before(release, target)):
+                link = self._visit.link(
+                    "promote", self._stack, name, release.metadata.name, replaces=candidate.metadata.name
+                )
+                offers.append(Offer(f"Replace {candidate.spec.version} on its train", link, about=name))
+        return offers
+
+    def _candidate_before(self, release: Release, target: Environment) -> Release | None:
+        """The most advanced of the lower versions that wait for an earlier train."""
+        application, now = release.spec.application, self._visit.now
+        releases, running = self._releases[application].values(), self._running(target, application)
+        own_train = min(each.production for each in release.status.trains)
+        candidates = (
+            each
+            for each in releases
+            if any(now < train.production_until and train.production < own_train for train in each.status.trains)
+            and version_order(each.spec.version) < version_order(release.spec.version)
+            and _is_newer(each, running)
+            and takes_train(each)
+            and successor_of(each, releases) is None
+        )
+        return max(candidates, key=lambda r: (len(r.status.environments), version_order(r.spec.version)), default=None)
+
+    def _bring_back(self, application: str, environment: str) -> list[Offer]:
+        releases, environments = list(self._releases[application].values()), list(self._environments.values())
+        if environment not in self._promotes_to or not has_displaced(releases):
+            return []
+        rules, promotions = map(self._objects.rules_of, environments), self._objects.all(Promotion, (self._stack,))
+        link = self._visit.link("bring-back", self._stack, application)
+        return [
+            Offer(f"Bring back {each.release.spec.version}", link, "primary", environment)
+            for each in find_displaced(releases, environments, list(rules), list(promotions), self._visit.now)
+            if each.environment == environment and each.is_due
+        ]
 
     def _resume_canaries(self, promotion: Promotion) -> list[Offer]:
         name, link = promotion.metadata.name, self._visit.link

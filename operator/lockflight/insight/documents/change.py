@@ -33,6 +33,7 @@ from lockflight.insight.views.change import coverage_rows, diff_command
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.removals import data_losses
+from lockflight.policy.changes.route_status import route_rows
 from lockflight.policy.custody.line import custody_rows
 from lockflight.policy.scans.summary import scan_rows
 
@@ -123,6 +124,7 @@ def _request_facts(change: ChangeRequest, m: Material) -> Facts:
         ("Scheduled until", schedule.end if schedule else None),
         ("Activity", f"{activity.kind.value}, {activity.duration}: {activity.description}" if activity else None),
         ("Standard change", f"follows {spec.standard_change_ref.name}" if spec.standard_change_ref else None),
+        *route_rows(change),
         ("Hotfix for", spec.hotfix.defect if spec.hotfix else None),
         (
             "Incident",

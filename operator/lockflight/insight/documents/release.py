@@ -34,6 +34,7 @@ from lockflight.insight.documents.sources import about_release
 from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.views.wording import at
 from lockflight.policy.approvals.failures import describe_replacement, replaced_failures
+from lockflight.policy.changes.route_status import describe_lateness, route_warnings, takes_train
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.terms.git_links import without_login
 from lockflight.policy.terms.verdicts import format_utc
@@ -79,7 +80,7 @@ def release_note(release: Release, m: Material) -> Document:
 
 def _summary(release: Release, m: Material) -> Facts:
     spec, status = release.spec, release.status
-    back_merge = status.back_merge
+    back_merge, route, trains = status.back_merge, status.route, status.trains if takes_train(release) else ()
     fates = (m.fates.of_release(m.stack, release.metadata.name, each.metadata.name) for each in m.environments)
     return facts(
         ("Application", spec.application),
@@ -89,10 +90,13 @@ def _summary(release: Release, m: Material) -> Facts:
         ("Contains the hotfixes", spec.includes),
         ("Runs in", [_where_it_runs(fate, m) for fate in fates if fate is not None and fate.runs]),
         *_setbacks(release, m),
-        ("Train", [f"{t.name} ({t.calendar}), production from {at(t.production, m.zone)}" for t in status.trains]),
-        ("Missed trains", [name for t in status.trains for name in t.missed]),
+        ("Route", route.message if route else None),
+        ("Late", describe_lateness(route.replaces) if route and route.replaces else None),
+        ("Warnings", route_warnings(release)),
+        ("Train", [f"{t.name} ({t.calendar}), production from {at(t.production, m.zone)}" for t in trains]),
+        ("Missed trains", [name for t in trains for name in t.missed]),
         ("On hold", release.hold.reason if release.hold else None),
-        ("To be merged into development by", back_merge.due_by if back_merge else None),
+        ("To be merged into development by", back_merge.due_by if back_merge and not back_merge.backed_out else None),
         ("Merged into development with", back_merge.merged_by if back_merge else None),
         ("Created", release.metadata.creation_timestamp),
         ("Created by (authenticated)", release.metadata.creator),

@@ -6,7 +6,6 @@ from itertools import groupby
 from typing import Final
 
 from lockflight.api.changerequest import ChangePlan, ChangeRequest, FieldChange
-from lockflight.api.common import ChangeType
 from lockflight.api.coverage import Coverage
 from lockflight.api.history import EventType
 from lockflight.insight.views.headline import Tone, needs
@@ -15,6 +14,7 @@ from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.removals import LOSSES, describe_removals
+from lockflight.policy.changes.route_status import has_own_route
 from lockflight.policy.changes.story import Concern, Story, story_of
 from lockflight.policy.custody.line import describe_custody
 from lockflight.policy.environments.fates import Fate, Fates
@@ -177,8 +177,8 @@ def why_not_ready(change: ChangeRequest) -> str:
         return ""
     if spec.hold is not None:
         return f"On hold: {spec.hold.reason}"
-    # Emergencies and hotfixes are meant to skip environments.
-    if status.not_passed and spec.type is not ChangeType.EMERGENCY and spec.hotfix is None:
+    # A route has to be approved before the release can be tested on it.
+    if status.not_passed and not has_own_route(change):
         return f"Has not passed {status.not_passed}"
     return ""
 

@@ -34,6 +34,7 @@ from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.past import decision_events, in_order
 from lockflight.policy.changes.removals import data_losses, removal_notes
+from lockflight.policy.changes.route_status import route_rows
 from lockflight.policy.changes.story import describe_strategy, story_of
 from lockflight.policy.changes.tickets import relayed_from, shown_ticket
 from lockflight.policy.custody.line import custody_rows
@@ -168,6 +169,7 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = 
     yield from () if brief else obstacles(change)
     yield from (Fact(topic.lower(), names) for topic, names in data_losses(change))
     yield from () if brief else history_facts(change, zone)
+    yield from (Fact(name.lower(), text) for name, text in route_rows(change))
     yield Fact("reason", spec.reason)
     yield Fact("raised by", f"{change.metadata.creator or spec.requested_by or 'unknown'}{_claimed(change)}")
     if schedule := schedule_of(change, zone):
@@ -189,7 +191,7 @@ def facts(change_diff: ChangeDiff, zone: tzinfo | None = None, *, brief: bool = 
     yield from () if brief else coverage_facts(status.covers)
     yield from () if brief else (Fact(name.lower(), line) for name, line in custody_rows(change))
     if spec.hotfix:
-        yield Fact("hotfix", f"{spec.hotfix.defect}, confirmed by the calendar's hotfix approvals")
+        yield Fact("hotfix", spec.hotfix.defect)
     yield from _risk(change)
     yield from _impact(change)
     plan = spec.rollback_plan
@@ -576,6 +578,8 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
         "findings": _dump_all(status.findings),
         "history": dump_history(change),
         "train": _dump_one(status.train),
+        "route": _dump_one(status.route),
+        "replaces": _dump_one(change.spec.replaces),
         "approvals": _dump_all(status.approvals),
     }
 

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
+from lockflight.api.routes import Replacement
 from lockflight.insight.population import (
     RecordedChange,
     RecordedKind,
@@ -22,6 +23,7 @@ from lockflight.insight.ratifications import REFUSED, Ratifications
 from lockflight.insight.recorded_fates import is_back_out
 from lockflight.insight.views.audit import Scope, describe_outcome, ticket_exceptions
 from lockflight.insight.views.wording import Fact
+from lockflight.policy.changes.route_status import describe_lateness
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +77,10 @@ def find_exceptions(
         (
             "freezes", "freeze exceptions", ("At", "Freeze", "Change", "Environment", "Justification", "Approved by"),
             trail.overrides(),
+        ),
+        (
+            "late", "late replacements of a train's candidate",
+            (*where, *what, "Change", "Replaces", "Train", "Approved by"), _late(changes),
         ),
         ("access", "temporary access", ("At", "Change", "Environment", "Level", "Who", "Until"), trail.access()),
         (
@@ -137,6 +143,16 @@ def _by_hand(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
             cells = change.by, change.outcome, change.record.metadata.name
             yield _entry(
                 change, cells, change.what, _sentence("Changed by", change.by), describe_outcome(change.outcome)
+            )
+
+
+def _late(changes: Iterable[RecordedChange]) -> Iterator[ExceptionEntry]:
+    for change in (each for each in changes if each.kind is RecordedKind.DEPLOYMENT and each.change):
+        if recorded := (change.record.spec.facts.get("route") or {}).get("replaces"):
+            replaces = Replacement.model_construct(release=recorded.get("release"), train=recorded.get("train"))
+            cells = change.change, replaces.release, replaces.train, change.approvers
+            yield _entry(
+                change, cells, f"Late: {describe_lateness(replaces)}", _sentence("Approved by", change.approvers)
             )
 
 

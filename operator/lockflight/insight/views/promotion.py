@@ -507,6 +507,7 @@ def dump(promotion: Promotion) -> dict[str, object]:
         "phase": (status.phase or Phase.WAITING).value,
         "waitsFor": status.waits_for,
         "change": status.change,
+        **({"route": status.route.dump()} if status.route else {}),
         "gates": [
             {**g.dump(), **({"next": step} if closed(g) and (step := _next_step_for_programs(g, promotion)) else {})}
             for g in sorted_gates(status.gates)

@@ -22,6 +22,7 @@ from lockflight.policy.calendar.boarding import calendar_key
 from lockflight.policy.calendar.freezes import describe_frozen_train, frozen_trains
 from lockflight.policy.calendar.times import load_time_zone, read_day
 from lockflight.policy.calendar.trains import all_trains
+from lockflight.policy.changes.route_status import successor_of, takes_train
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.forecast.forecast import Delay
 from lockflight.policy.forecast.outlook import Stack
@@ -80,6 +81,16 @@ class Passenger:
     """What became of it, if it was deployed and does not simply run."""
     earlier: tuple[Fate, ...] = field(default=(), compare=False, repr=False)
     """Each other time that it was taken back in production."""
+    replaces: str | None = None
+    """The candidate whose place it took after the cut-off."""
+    challengers: tuple[str, ...] = ()
+    """The open changes that ask for its place."""
+
+    @property
+    def remarks(self) -> tuple[str, ...]:
+        """Whether it is late, or may lose its place."""
+        late = (f"late, in place of {self.replaces}",) if self.replaces else ()
+        return (*late, *(f"change {name} asks to replace it" for name in self.challengers))
 
     @property
     def has_failed(self) -> bool:
@@ -166,6 +177,7 @@ def _passenger_data(row: Passenger) -> dict[str, Any]:
         "actBy": _iso(row.act_by),
         "start": _iso(row.start),
         "change": row.change,
+        **({"replaces": row.replaces} if row.replaces else {}),
         **({"fate": row.fate.dump()} if row.fate else {}),
         **({"earlier": [each.dump() for each in row.earlier]} if row.earlier else {}),
     }
@@ -272,7 +284,9 @@ def _passengers(
     boarded = [(release, row) for release in content.releases if (row := _row(release, calendar, train)) is not None]
     boarded.sort(key=lambda pair: pair[0].spec.application)
     for _, group in groupby(boarded, key=lambda pair: pair[0].spec.application):
-        remaining = list(group)
+        pairs = list(group)
+        late = [release for release, row in pairs if row.replaces]
+        remaining = [pair for pair in pairs if takes_train(pair[0]) and successor_of(pair[0], late) is None]
         while remaining:
             candidates = _candidates(remaining, content, production)
             rows = [
@@ -286,7 +300,7 @@ def _passengers(
 
 
 def _goes_before(row: Passenger, train: TrainStatus) -> bool:
-    """Whether the release goes live before the train, as hotfixes and emergencies do."""
+    """Whether the release goes live before the train, although its status names no other route, or not yet."""
     return row.standing is not Standing.MISSED and row.start is not None and row.start < train.production
 
 
@@ -358,6 +372,8 @@ def _passenger(  # noqa: PLR0913
             change=status.change or next((change.metadata.name for change in changes), None),
             promotion=last_promotion,
             fate=told,
+            replaces=row.replaces,
+            challengers=tuple(_challengers(content.changes, release)) if status.execution is None else (),
             earlier=_other_setbacks(content.fates.setbacks(*place), told),
             **more,
         )
@@ -384,6 +400,13 @@ def _passenger(  # noqa: PLR0913
     if not tasks:
         return forecast(Standing.READY, "nothing is missing")
     return forecast(_standing_with(tasks), "", tasks=tasks)
+
+
+def _challengers(changes: Iterable[ChangeRequest], release: Release) -> Iterator[str]:
+    for change in changes:
+        wanted, phase = change.spec.replaces, change.status.phase
+        if wanted is not None and wanted.release == release.metadata.name and not (phase and phase.ended):
+            yield change.metadata.name
 
 
 def _since_deployment(

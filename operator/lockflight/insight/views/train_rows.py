@@ -64,6 +64,7 @@ def _applications(
 
 def _lines(row: Passenger, zone: ZoneInfo, now: datetime, holders: Holders) -> Iterator[tuple[str, str, str]]:
     next_tasks = [task for task in row.tasks if task.now] or list(row.tasks[:1])
+    yield from ((remark, "-", "-") for remark in row.remarks)
     if row.why or not next_tasks:
         start = "" if next_tasks or row.fate else _start_in_parentheses(row.start, zone, now)
         yield f"{row.why}{start}" or "-", "-", "-"

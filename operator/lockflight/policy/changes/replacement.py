@@ -8,6 +8,7 @@ from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, board_late, calendar_key
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.base_release import has_reached_production
+from lockflight.policy.changes.route_status import successor_of
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.versions import version_order
 
@@ -15,27 +16,34 @@ from lockflight.policy.terms.versions import version_order
 def why_it_cannot_replace(
     s: Snapshot, release: Release, wanted: Replacement, calendar: ReleaseCalendar | None, now: datetime
 ) -> str | None:
+    """Return the obstacle for a change that exists, with what to do about it."""
+    obstacle = obstacle_to_replacing(s, release, wanted, calendar, now)
+    return f"{obstacle}: cancel the change, and raise an ordinary one" if obstacle else None
+
+
+def obstacle_to_replacing(
+    s: Snapshot, release: Release, wanted: Replacement, calendar: ReleaseCalendar | None, now: datetime
+) -> str | None:
     """Return why no approval can put the release on that train; None if one can."""
-    instead = "cancel the change, and raise an ordinary one"
     if calendar is None or calendar.spec.sprint is None:
-        return f"production has no release trains: {instead}"
+        return "production has no release trains"
     try:
         place = board_late(calendar, wanted, now)
     except InvalidTime as error:
         return f"calendar {calendar_key(calendar)}: {error}"
     if place is None or now >= place.production_until:
-        return f"train {wanted.train} has left, or does not exist: {instead}"
+        return f"train {wanted.train} has left, or does not exist"
     if any((each.name, each.replaces) == (wanted.train, wanted.release) for each in release.status.trains):
         # The candidate was checked when it was replaced, and may have been deleted since.
         return None
     candidate = s.releases_by_name.get(wanted.release)
     if candidate is None or version_order(candidate.spec.version) >= version_order(release.spec.version):
-        return f"{wanted.release} is no release of {release.spec.application} with a lower version: {instead}"
+        return f"{wanted.release} is no release of {release.spec.application} with a lower version"
     if has_reached_production(s, candidate):
-        return f"{wanted.release} has reached production, so it is no candidate anymore: {instead}"
+        return f"{wanted.release} has reached production, so it is no candidate anymore"
     train = current_train(candidate, calendar, now)
     if train is None or train.name != wanted.train:
-        return f"{wanted.release} is not on train {wanted.train}: {instead}"
+        return f"{wanted.release} is not on train {wanted.train}"
     return None
 
 
@@ -61,10 +69,4 @@ def with_place(release: Release, calendar: ReleaseCalendar, permitted: Replaceme
 
 def replaced_by(s: Snapshot, release: Release) -> Release | None:
     """Return the release that has taken this one's place, or that of the same candidate with a higher version."""
-    place = {release.metadata.name, *(each.replaces for each in release.status.trains)}
-    own = version_order(release.spec.version)
-    for other in s.releases_by_name.values():
-        replaces = other.status.route.replaces if other.status.route is not None else None
-        if replaces is not None and replaces.release in place and version_order(other.spec.version) > own:
-            return other
-    return None
+    return successor_of(release, s.releases_by_name.values())

@@ -96,6 +96,7 @@ class Route:
             message=str(self)[:MAX_ROUTE_TEXT],
             change=self.change,
             replaces=self.replaces,
+            needs_train=(self.kind is RouteKind.HOTFIX and self.needs_train) or None,
             requested=self.request.kind if self.request is not None else None,
         )
 

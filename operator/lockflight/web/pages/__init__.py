@@ -16,6 +16,7 @@ _FORMS: Final = (
     ("/promote/{stack}/{environment}/{name}", "promote.promote"),
     ("/rollback/{stack}/{environment}/{name}", "on_call.roll_back"),
     ("/emergency/{stack}/{environment}/{name}", "on_call.emergency"),
+    ("/bring-back/{stack}/{name}", "bring_back.show"),
     ("/edit/{stack}/{name}", "author.edit"),
     ("/answer/{stack}/{name}", "author.answer"),
     ("/cancel/{stack}/{name}", "author.cancel"),

@@ -24,6 +24,7 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.headline import Headline, change_waited_for, closed_gates, day_or_time, gate_headline
 from lockflight.insight.views.pipeline import Pipeline, graph
 from lockflight.insight.views.timeline import earlier_setbacks, progress, timeline
+from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.terms.versions import version_order
 from lockflight.web import offers
 from lockflight.web.pipelines import banners, pipeline_of
@@ -111,6 +112,7 @@ async def application(visit: Visit) -> web.Response:
         banners=await banners(visit, objects, (pipeline,), (namespace, visit.site.root)),
         timeline=timeline(pipeline, known, release, promotions) if release else None,
         sees_all_rules=all(objects.may_list(model, n) for model in _RULES for n in (namespace, visit.site.root)),
+        route=list(route_lines(release)),
         release_offers=offered.for_release(release) if release else (),
         releases=[(each, progress(pipeline, each, promotions)) for each in releases],
         earlier=partial(earlier_setbacks, pipeline),

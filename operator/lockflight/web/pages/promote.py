@@ -13,11 +13,14 @@ from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
 from lockflight.api.promotion import Action as PromotionAction
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.routes import Replacement
 from lockflight.api.standardchange import StandardChange
 from lockflight.operations import changes
 from lockflight.operations.dead_ends import Foresight, Prospect
+from lockflight.operations.errors import CliError
 from lockflight.operations.objects import create, edit, get
 from lockflight.operations.promotions import ensure_promotion, setbacks
+from lockflight.operations.replacements import find_replacement
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.lifecycle import missing_statements
@@ -37,7 +40,8 @@ ROLLBACK_FIELDS: Final = change_fields.rollback(None, None)
 
 
 async def promote(visit: Visit) -> web.Response:
-    """``/promote/{stack}/{environment}/{name}``. ``standard`` names the pattern for a new change."""
+    """``/promote/{stack}/{environment}/{name}``. For a new change, ``standard`` names its pattern, or ``replaces``
+    the candidate whose place the release takes."""
     return await forms.respond(visit, _form)
 
 
@@ -74,9 +78,19 @@ class _Promoting:
         if self._change is not None and self._change.metadata.namespace == self._stack and "create" in verbs:
             lacking = missing_statements(self._change, self._objects.options.persons, production=self._is_production)
             self._lacks = {statement.field for statement in lacking} - (set() if "submit" in verbs else {_SUBMISSIONS})
-        self._misfits = self._judge_patterns() if self._raises else {}
+        self._replaces = self._find_replacement(app)
+        self._misfits = self._judge_patterns() if self._raises and self._replaces is None else {}
         wanted = visit.request.query.get("standard", "")
         self._pattern = wanted if self._misfits.get(wanted, "there is none") is None else None
+
+    def _find_replacement(self, app: PageSession) -> Replacement | None:
+        if not (candidate := self._visit.request.query.get("replaces")):
+            return None
+        wanted = find_replacement(app, self._release.metadata.name, self._environment, candidate)
+        if not self._raises:
+            msg = f"replacing {candidate} needs a new change, which you may not raise, or not while another one is open"
+            raise CliError(msg)
+        return wanted
 
     def _is_usable(self, change: ChangeRequest) -> bool:
         has_ended = change.status.phase is not None and change.status.phase.ended
@@ -106,6 +120,9 @@ class _Promoting:
         about_change = "Raise the change" if self._raises else "Submit the change" if self._lacks else ""
         place = f"{release.metadata.name} --env {environment}"
         options = f"--standard {self._pattern}" if self._pattern else "--assessment RISK --security-impact IMPACT"
+        if self._replaces is not None:
+            title = f"Replace {self._replaces.release} with {release.spec.version} on train {self._replaces.train}"
+            options = f"--replaces {self._replaces.release} {options}"
         commands = [*([f"change new --release {place} {options}"] if self._raises else ()), f"promote {place}"]
         form = Form(
             title=title,
@@ -116,7 +133,7 @@ class _Promoting:
             variants=self._variants(),
             happens=list(self._happens(app, promotion, promotes=promotes)),
             missing=self._missing(app, promotion),
-            basis=[self._pattern, actions.basis_of(app, release, self._target, self._changes)],
+            basis=[self._pattern, title, actions.basis_of(app, release, self._target, self._changes)],
             command="\n".join(map(app.command, commands)),
         )
         return Action(form, lambda app, values: self._address(self._write(app, values)), change_fields.PATHS)
@@ -175,6 +192,11 @@ class _Promoting:
             yield Line(f"Change {change.metadata.name} {verb}.", link, change.spec.title)
         elif self._has_unread_change:
             yield Line(f"Bulk change {self._prospect.usable[0]} is used.", detail="You may not read it.")
+        if self._replaces is not None:
+            yield Line(
+                f"Once that is approved, {self._replaces.release} loses its place on train {self._replaces.train}.",
+                detail=f"{release.spec.version} has to pass every environment and sign-off itself: promote it there, too.",
+            )
         running = sorted({t.version for t in self._target.status.targets if t.application == release.spec.application})
         effect = f"replaces {', '.join(running)}" if running else "is installed"
         yield Line(
@@ -245,5 +267,6 @@ class _Promoting:
             "impact": {name: text for name in change_fields.IMPACTS if (text := values.get(name))},
             "rollbackPlan": rollback_plan(values),
             "schedule": change_fields.schedule(self._visit, values),
+            "replaces": self._replaces.dump() if self._replaces else None,
         }
         return {name: value for name, value in statements.items() if value}

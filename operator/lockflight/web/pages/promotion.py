@@ -29,6 +29,7 @@ from lockflight.insight.views.headline import (
 )
 from lockflight.insight.views.tools import AppliedByTool, applied_by_tools
 from lockflight.policy.approvals.coverage import describe_versions
+from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.web import offers
@@ -74,7 +75,7 @@ async def show(visit: Visit) -> web.Response:
         headline=headline(promotion, visit.now, visit.zone, [change] if change else (), fate=fate),
         sentence=standing.describe_phase(promotion),
         message=succeeded.message if succeeded else "",
-        notes=list(view.notes(promotion)),
+        notes=[*route_lines(release, promotion), *view.notes(promotion)],
         fate=fate,
         since_then=list(since_then(promotion, fates, visit.zone, visit.now)),
         undone=fates.undone_by(promotion),

@@ -14,13 +14,14 @@ from lockflight.api.common import parse_duration
 from lockflight.api.environment import Environment, Require
 from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.api.release import Release, ReleaseType
+from lockflight.api.release import Release
 from lockflight.insight.views.headline import not_yet
 from lockflight.operations.matters import SIGN_OFFS
 from lockflight.policy.approvals.evidence import evidence_failed_by
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_sign_off
+from lockflight.policy.changes.route_status import describe_route, route_warnings, takes_train
 from lockflight.policy.environments.effective import upstream_environments
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -61,6 +62,8 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         release=release,
         environment=environment,
         url=environment.url(release.spec.application) if environment else None,
+        route=describe_route(release, promotion),
+        warnings=route_warnings(release, promotion),
         checks=_checks(promotion, release),
         replaced=replaced_failures(release, (promotion,)),
         still_needed=_still_needed(requests, panel.roles),
@@ -112,8 +115,8 @@ def _following(objects: ReadableObjects, promotion: Promotion, release: Release)
             sentences.append(f"Once it is accepted, it moves on to {rules.name}, unless something holds it back there.")
         else:
             sentences.append(f"Once it is accepted, the team can move it on to {rules.name}. It does not go by itself.")
-        # A hotfix may take a shorter way.
-        if release.spec.type is not ReleaseType.HOTFIX and (conditions := list(_conditions(rules, here))):
+        # Other routes may be exempt from some of them.
+        if takes_train(release) and (conditions := list(_conditions(rules, here))):
             sentences.append(f"Before that, {', and '.join(conditions)}.")
     return sentences
 

@@ -1,0 +1,88 @@
+"""Asks for a release to take the place of a train's candidate after the cut-off."""
+
+from collections.abc import Iterator
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.release import Release
+from lockflight.api.routes import Replacement
+from lockflight.operations.dead_ends import Foresight
+from lockflight.operations.errors import CliError
+from lockflight.operations.objects import get
+from lockflight.operations.session import Session
+from lockflight.operations.stacks import read_stack
+from lockflight.policy.changes.base_release import has_reached_production
+from lockflight.policy.changes.replacement import current_train, obstacle_to_replacing, replaced_by
+from lockflight.policy.forecast.path import forecast_path
+from lockflight.policy.snapshot import Destination, Snapshot
+
+
+def find_replacement(
+    app: Session, release: str, environment: str, candidate: str, edited_change: str | None = None
+) -> Replacement:
+    """``spec.replaces`` for a new change, or for ``edited_change``. Raises CliError if no approval would help."""
+    fix, replaced = get(app, Release, release), get(app, Release, candidate)
+    get(app, Environment, environment)
+    s = read_stack(app, app.root).outlook(fix, environment).snapshot
+    refused = f"{release} cannot replace {candidate}"
+    ordinary = f"change new --release {release} --env {environment} --assessment RISK --security-impact IMPACT"
+    instead = "leave it an ordinary change" if edited_change else f"for an ordinary change, run {app.command(ordinary)}"
+    if environment not in s.production_environments:
+        msg = f"{refused} in {environment}: raise the change for production, and it holds in all environments"
+        raise CliError(msg)
+    destination = _destination(s, environment)
+    if destination is None or not destination.routes.replacement_approvals:
+        msg = f"{refused}: the rules of {environment} have no spec.routes.replacementApprovals (docs/routes.md)"
+        raise CliError(msg, advice=instead)
+    if has_reached_production(s, replaced):
+        raise CliError(f"{refused}, which has reached production", advice=instead)
+    train, own_train = (current_train(each, destination.calendar, app.now()) for each in (replaced, fix))
+    if train is None:
+        raise CliError(f"{refused}, which is on no release train", advice=instead)
+    wanted = Replacement(release=candidate, train=train.name)
+    if problem := obstacle_to_replacing(s, fix, wanted, destination.calendar, app.now()):
+        raise CliError(f"{refused}: {problem}", advice=instead)
+    if own_train is not None and own_train.name == train.name and own_train.replaces is None:
+        raise CliError(f"{release} is on train {train.name} already, so it need not replace anything", advice=instead)
+    if (successor := replaced_by(s, fix)) is not None:
+        msg = f"{refused}: it was itself replaced by {successor.metadata.name}, so promote that release"
+        raise CliError(msg)
+    _check_gates(app, s, wanted, is_new=edited_change is None)
+    return wanted
+
+
+def _check_gates(app: Session, s: Snapshot, wanted: Replacement, *, is_new: bool) -> None:
+    """Raise CliError if production would reject the release, or could not choose between two changes."""
+    release = s.promotion.spec.release_ref.name
+    foresight = Foresight(app, release, s.promotion.spec.environment_ref.name)
+    prospect = foresight.prospect()
+    foresight.refuse(prospect.refusal)
+    for change in (each for each in s.changes if is_new and each.metadata.name in prospect.usable):
+        name = change.metadata.name
+        if change.spec.replaces == wanted:
+            raise CliError(f"change {name} asks for that already", advice=f"see {app.command(f'diff {name}')}")
+        edit = app.command(f"change edit {name} --replaces {wanted.release}")
+        raise CliError(
+            f"{release} has the open change {name}, which has to be edited or canceled", advice=f"run {edit}"
+        )
+
+
+def _destination(s: Snapshot, environment: str) -> Destination | None:
+    return next((each for each in s.destinations if each.effective.name == environment), None)
+
+
+def next_steps(app: Session, change: ChangeRequest) -> Iterator[str]:
+    """What is left to do once a change asks for a replacement, each with its command."""
+    wanted, environment = change.spec.replaces, change.spec.environments[0]
+    if wanted is None:
+        return
+    objects, release = read_stack(app, app.root), get(app, Release, change.spec.release)
+    destination = _destination(objects.outlook(release, environment).snapshot, environment)
+    for need in (destination.routes.replacement_approvals if destination else None) or ():
+        command = app.command(f"approve {change.metadata.name} --role {need.role}")
+        yield f"for its place on train {wanted.train}, have {need.count} of role {need.role} run {command}"
+    for stage in forecast_path(objects, release, environment, app.now()).stages:
+        if stage.passed is None and stage.promotion is None:
+            yield f"run {app.command(f'promote {release.metadata.name} --env {stage.environment}')}"
+    plan = app.command(f"plan {release.metadata.name} --env {environment}")
+    yield f"for the sign-offs and further approvals that it needs, see {plan}"

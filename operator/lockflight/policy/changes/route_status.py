@@ -1,0 +1,83 @@
+"""Reads the routes that the operator has written into a status. Pages, commands, mails, and tickets all say this."""
+
+from collections.abc import Iterable, Iterator
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release
+from lockflight.api.routes import Replacement, RouteKind
+from lockflight.policy.terms.versions import version_order
+
+
+def takes_train(release: Release) -> bool:
+    """Whether its ``status.trains`` say when it goes live."""
+    route = release.status.route
+    return route is None or route.kind is RouteKind.TRAIN or bool(route.needs_train)
+
+
+def successor_of(release: Release, releases: Iterable[Release]) -> Release | None:
+    """The release that has taken this one's place, or that of the same candidate with a higher version."""
+    place = {release.metadata.name, *(each.replaces for each in release.status.trains)}
+    own = version_order(release.spec.version)
+    for other in releases:
+        replaces = other.status.route.replaces if other.status.route is not None else None
+        if replaces is not None and replaces.release in place and version_order(other.spec.version) > own:
+            return other
+    return None
+
+
+def describe_lateness(replaces: Replacement) -> str:
+    """What follows the word "late"."""
+    return f"in place of {replaces.release} on train {replaces.train}, after the cut-off"
+
+
+def describe_route(release: Release | None, promotion: Promotion | None = None) -> str | None:
+    """The route of a promotion, or else of a release that is on its way. None for the usual way without trains."""
+    if promotion is not None:
+        if promotion.status.route is not None:
+            return promotion.status.route.message
+        has_ended = promotion.status.phase is not None and promotion.status.phase.final
+        if has_ended or promotion.spec.action is not Action.DEPLOY:
+            return None
+    if release is None:
+        return None
+    if release.status.route is not None:
+        return release.status.route.message
+    return f"the usual one, with train {release.status.train}" if release.status.train else None
+
+
+def route_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
+    """Why tests of the release say less about production than usual. Each names its environment."""
+    route = promotion.status.route if promotion is not None else None
+    sources = (*filter(None, [route]), *(release.status.environments if release is not None else ()))
+    return tuple(dict.fromkeys(warning for each in sources for warning in each.warnings or ()))
+
+
+def route_lines(release: Release | None, promotion: Promotion | None = None) -> Iterator[str]:
+    """The route, what a promotion displaces, and the warnings."""
+    if route := describe_route(release, promotion):
+        yield f"route: {route}"
+    if promotion is not None and promotion.status.route is not None and promotion.status.route.displaces:
+        yield f"displaces {promotion.status.route.displaces}"
+    yield from (f"warning: {each}" for each in route_warnings(release, promotion))
+
+
+def has_own_route(change: ChangeRequest) -> bool:
+    """Whether the change permits or asks for anything but the usual route."""
+    route = change.status.route
+    return route is not None and (route.kind is not RouteKind.TRAIN or bool(route.requested or route.replaces))
+
+
+def change_warnings(change: ChangeRequest) -> tuple[str, ...]:
+    """The ``route_warnings`` of its releases."""
+    return (change.status.route.warnings if change.status.route is not None else None) or ()
+
+
+def route_rows(change: ChangeRequest) -> Iterator[tuple[str, str]]:
+    """What is unusual about the route of a change, as names and texts."""
+    if change.status.route is not None and has_own_route(change):
+        yield "Route", change.status.route.message
+    if change.spec.replaces is not None:
+        yield "Late", describe_lateness(change.spec.replaces)
+    if warnings := change_warnings(change):
+        yield "Warnings", ". ".join(warnings)
