@@ -1,4 +1,4 @@
-"""The commands of docs/process.md, as they are written, on a new embedded cluster and at the real time."""
+"""The commands of docs/process.md and routes.md, as they are written, on a new embedded cluster and at the real time."""
 
 import os
 import re
@@ -23,7 +23,7 @@ done
 def test_a_newcomer_sets_up_and_rehearses_the_whole_process(tmp_path: Path) -> None:
     newcomer, in_folder = Newcomer(f"process-{os.getpid()}"), f"cd {shlex.quote(str(tmp_path))}\n"
     try:
-        start, _, rest = commands_of("docs/process.md").partition("\n")
+        start, _, rest = (commands_of("docs/process.md") + commands_of("docs/routes.md")).partition("\n")
         seen = newcomer.run_script(f"{in_folder}{start}\n{AS_ON_MOST_CLUSTERS}\n{rest}")
         rights = newcomer.run_script(MAY_DELETE_PODS)
         after = newcomer.run_script(in_folder + "lockflight dev as admin lockflight process check process\n")
@@ -31,9 +31,13 @@ def test_a_newcomer_sets_up_and_rehearses_the_whole_process(tmp_path: Path) -> N
         newcomer.dev("down", "--purge")
     assert re.search(r"train \S+ may enter UAT and production from now", seen)
     assert re.search(r"^OnHold: .*Year-end rehearsal", seen, re.MULTILINE)
-    assert re.search(r"^payments( +1\.0\.0){5}$", seen, re.MULTILINE)
-    assert "promotion payments-1.0.1-production succeeded" in seen
-    assert "inc-1" in seen.rpartition(" succeeded")[2]
+    assert re.search(r"^payments( +1\.0\.1){5}$", seen, re.MULTILINE)
+    assert "late, in place of payments-1.0.0" in seen
+    for version in ("1.0.1", "1.0.2", "1.0.3", "1.0.4"):
+        assert f"promotion payments-{version}-production succeeded" in seen
+    assert "inc-1" in seen.rpartition("1.0.3-production succeeded")[2]
+    assert "route: goes as a hotfix" in seen
+    assert re.findall(r"^payments-1\.1\.0 returns to (\S+)", seen, re.MULTILINE) == ["system-test", "uat"]
     assert re.findall(r"^(yes|no)\b", rights, re.MULTILINE) == ["yes", "yes", "no", "no"]
     # The files are still the real process, which the rehearsal has replaced in the cluster.
     assert "kubectl apply -f process/rules.yaml" in after

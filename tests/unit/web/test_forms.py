@@ -16,6 +16,8 @@ from tests.printed import commands_in, problem_of
 from tests.unit.cli.fakes import Clock, FakeApi, run
 from tests.unit.web.bank import NOW, PEOPLE, ROOT, at, bank, change, digest, release
 from tests.unit.web.conftest import BASE, FORM, Open
+from tests.workflow.company import live
+from tests.workflow.fixes import candidate_in_uat, hotfix_in_uat
 
 WRITES = {f"{verb} {kind}" for verb in ("create", "patch") for kind in ("promotions", "changerequests", "releases")}
 FREEZES = {"create freezewindows", "patch freezewindows", "lift freezewindows"}
@@ -427,3 +429,32 @@ async def test_the_forms_of_a_change_say_what_becomes_of_its_ticket(
     }
     api.put(change("payments", "chg", "payments-2.5.0", "Limits", status=status))
     assert says in (await show(await opened("jo"), f"/{verb}/payments/chg")).text
+
+
+async def test_buttons_replace_a_candidate_and_bring_back_what_a_hotfix_displaced(
+    api: KubeApi, opened: Open, tmp_path, monkeypatch
+) -> None:
+    company = await live(tmp_path / "process")
+    await candidate_in_uat(company, irreversible=["app"])
+    fix = await hotfix_in_uat(company)
+    await company.accept(fix, "business")
+    await company.until("2027-02-18", 11)
+    late = await company.build("payments", "1.1.1")
+    monkeypatch.setattr("tests.unit.web.conftest.NOW", company.clock.now())
+    api.objects = KubeApi(*company.cluster.all_raw()).objects
+    browser = await opened("jo")
+    for path in (f"promotions/payments/{fix}-uat", f"changes/payments/{fix}-production", f"releases/payments/{fix}"):
+        text = (await show(browser, f"/{path}")).text
+        assert "goes as a hotfix" in text
+        assert "uat has had 1.1.0" in text
+    assert "uat has had 1.1.0" in (await show(browser, f"/sign-off/payments/{fix}-uat")).text
+
+    pipeline, before = await show(browser, f"/pipelines/payments/payments?release={late}"), specs(api.objects)
+    links = {label: path for path, label in re.findall(f'href="{BASE}([^"]*)"[^>]*>([^<]*)</a>', pipeline.source)}
+    await send(browser, await show(browser, links["Bring back 1.1.0"]))
+    assert list(written(before, api.objects)) == [("Promotion", "payments", "payments-1.1.0-uat-2")]
+    assert 'method="post"' not in (await show(browser, links["Bring back 1.1.0"])).source
+    await send(browser, await show(browser, links["Replace 1.1.0 on its train"]), **FORMS[PROMOTE])
+    raised = api.get("ChangeRequest", "payments", f"{late}-production")
+    assert raised["spec"]["replaces"] == {"release": "payments-1.1.0", "train": "2027.02"}
+    assert "asks to replace it" in (await show(browser, "/trains")).text

@@ -195,7 +195,7 @@ class _Promoting:
         if self._replaces is not None:
             yield Line(
                 f"Once that is approved, {self._replaces.release} loses its place on train {self._replaces.train}.",
-                detail=f"{release.spec.version} has to pass every environment and sign-off itself: promote it there, too.",
+                detail=f"{release.spec.version} has to pass every environment and sign-off itself.",
             )
         running = sorted({t.version for t in self._target.status.targets if t.application == release.spec.application})
         effect = f"replaces {', '.join(running)}" if running else "is installed"
