@@ -1442,6 +1442,9 @@ spec:
                     description: The route and its authority, as a sentence.
                     maxLength: 1024
                     type: string
+                  needsTrain:
+                    description: 'true: a hotfix that the calendar does not exempt from trains.'
+                    type: boolean
                   replaces:
                     description: The candidate whose place on a train a release takes.
                     properties:
@@ -1468,7 +1471,7 @@ spec:
                     - Values
                     type: string
                   warnings:
-                    description: 'In a promotion: why a test in this environment says less about production than usual.'
+                    description: 'In a promotion or a change: why a test says less about production than usual.'
                     items:
                       maxLength: 1024
                       type: string

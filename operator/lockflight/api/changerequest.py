@@ -59,7 +59,7 @@ from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.removals import Removals
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
-from lockflight.api.routes import Replacement
+from lockflight.api.routes import Replacement, RouteStatus
 from lockflight.api.scans import MAX_SUMMARIES, ScanSummary
 from lockflight.api.tickets import ChangeSystemUse, TicketKey, TicketNumber, TicketRecords
 
@@ -692,6 +692,7 @@ class ChangeRequestStatus(Schema):
         description="In phase Closed: the outcome of the review. Never Successful if the release failed, did not stay, "
         "or has no result of its watch period.",
     )
+    route: RouteStatus | None = None
     history: ChangeHistory | None = None
     train: ChangeTrain | None = None
 

@@ -68,7 +68,7 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
             output.line(f"earliest start with another schedule: {output.at(path.start, zone)}", 2)
     else:
         _headline(path, environment, role_holders, zone)
-    for text in route_lines(release_object):
+    for text in route_lines(release_object, is_ahead=path.stages[-1].passed is None):
         output.line(text, 2)
     for name in (stage.environment for stage in path.stages):
         for fate in fates.setbacks(app.namespace, path.release, name):

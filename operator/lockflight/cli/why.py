@@ -77,8 +77,7 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
 def _internal_errors(app: App, release: str, promotions: Sequence[Promotion]) -> list[str]:
     """What the operator fails to reconcile: the release, its changes, the promotions, or their environments."""
     objects: list[Living | None] = [*promotions, *(_environment_of(app, each) for each in promotions)]
-    with suppress(NotFoundError, ForbiddenError):
-        objects.append(get(app, Release, release))
+    objects.append(readable_release(app, release))
     with suppress(ForbiddenError):
         named = {promotion_view.change_of(each) for each in promotions}
         changes = list_all(app, ChangeRequest, app.namespace)
@@ -98,7 +97,9 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         fates = read_fates(app)
         items = [_dump(each, fates) for each in shown]
         problems = {name: found for name, found in (("stops", stops), ("internalErrors", errors)) if found}
-        output.show_data(app, {"release": release, "items": items, **problems} | ({"route": route.dump()} if route else {}))
+        output.show_data(
+            app, {"release": release, "items": items, **problems} | ({"route": route.dump()} if route else {})
+        )
         return
     if not any(each.status.route for each in shown) and not open_promotions and route is not None:
         output.line(f"{release} {route.message}")

@@ -1,4 +1,4 @@
-"""The commands of docs/process.md and routes.md, as they are written, on a new embedded cluster and at the real time."""
+"""The commands of docs/process.md and routes.md, as written, on a new embedded cluster and at the real time."""
 
 import os
 import re

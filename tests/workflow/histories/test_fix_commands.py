@@ -48,7 +48,7 @@ async def test_the_printed_steps_take_a_late_fix_live_and_everybody_sees_that_it
     assert (row["release"], row["standing"], row["replaces"]) == (fix, "Live", "payments-1.1.0")
     assert LATE in company.read("report", "release", fix).output
     assert LATE in company.read("report", "change", name).output
-    assert "late replacements" in company.read("audit", "overview", "--period", "2027-Q1").output
+    assert "late replacements" in company.read("audit", "overview", "2027-Q1").output
 
 
 async def test_a_replacement_that_no_approval_would_permit_is_not_raised(company):
@@ -149,7 +149,7 @@ async def test_signers_and_approvers_learn_that_a_hotfix_is_tested_on_migrated_d
     assert warning in brief
     assert "route: goes as a hotfix" in brief
     await company.run("jo", f"change cancel {name} --reason unneeded")
-    assert "goes as" not in company.read("diff", name).output
+    assert "route: goes as" not in company.read("diff", name).output
 
 
 async def test_a_hotfix_is_on_no_train_and_owes_no_merge_once_it_is_backed_out(company):

@@ -2235,6 +2235,77 @@ spec:
                 - computed
                 type: object
                 x-kubernetes-map-type: atomic
+              route:
+                description: The route of a release, and on whose authority it takes
+                  it.
+                properties:
+                  change:
+                    description: The change that permits the route.
+                    maxLength: 253
+                    type: string
+                  displaces:
+                    description: 'In a promotion: the Release with a higher version
+                      that has to make way for it.'
+                    maxLength: 253
+                    type: string
+                  kind:
+                    description: A route to production. Values is that of new values
+                      for what production runs.
+                    enum:
+                    - Train
+                    - Standard
+                    - Hotfix
+                    - Emergency
+                    - Rollback
+                    - Values
+                    type: string
+                  message:
+                    description: The route and its authority, as a sentence.
+                    maxLength: 1024
+                    type: string
+                  needsTrain:
+                    description: 'true: a hotfix that the calendar does not exempt
+                      from trains.'
+                    type: boolean
+                  replaces:
+                    description: The candidate whose place on a train a release takes.
+                    properties:
+                      release:
+                        description: The Release that is replaced.
+                        maxLength: 253
+                        type: string
+                      train:
+                        description: Name of its train.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - release
+                    - train
+                    type: object
+                  requested:
+                    description: A route that was asked for, but is not permitted
+                      yet.
+                    enum:
+                    - Train
+                    - Standard
+                    - Hotfix
+                    - Emergency
+                    - Rollback
+                    - Values
+                    type: string
+                  warnings:
+                    description: 'In a promotion or a change: why a test says less
+                      about production than usual.'
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 4
+                    type: array
+                required:
+                - kind
+                - message
+                type: object
+                x-kubernetes-map-type: atomic
               scans:
                 description: Vulnerabilities, for each environment that requires scans.
                   Approvals are not bound to them.

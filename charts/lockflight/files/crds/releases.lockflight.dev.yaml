@@ -1540,6 +1540,10 @@ spec:
                     description: The route and its authority, as a sentence.
                     maxLength: 1024
                     type: string
+                  needsTrain:
+                    description: 'true: a hotfix that the calendar does not exempt
+                      from trains.'
+                    type: boolean
                   replaces:
                     description: The candidate whose place on a train a release takes.
                     properties:
@@ -1567,8 +1571,8 @@ spec:
                     - Values
                     type: string
                   warnings:
-                    description: 'In a promotion: why a test in this environment says
-                      less about production than usual.'
+                    description: 'In a promotion or a change: why a test says less
+                      about production than usual.'
                     items:
                       maxLength: 1024
                       type: string

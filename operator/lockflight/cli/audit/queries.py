@@ -220,8 +220,8 @@ def overview(
     """Summarize a quarter for auditors, beginning with the exceptions.
 
     QUARTER looks like 2027-Q1; the default is the last complete one. Exceptions are unauthorized modifications,
-    emergency changes, approvals after a rejection, freeze exceptions, temporary access, failed deployments, rollbacks,
-    tickets that do not match, and changes reviewed by an approver.
+    emergency changes, approvals after a rejection, freeze exceptions, late replacements, temporary access, failed
+    deployments, rollbacks, tickets that do not match, and changes reviewed by an approver.
     """
     try:
         zone = load_time_zone(zone_name, "--time-zone")

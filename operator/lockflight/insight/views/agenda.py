@@ -20,6 +20,7 @@ from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import is_too_early
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.removals import LOSSES, data_losses, describe_removals
+from lockflight.policy.changes.route_status import change_warnings, describe_lateness, has_own_route, route_rows
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
 from lockflight.policy.custody.line import custody_rows, custody_to_discuss, custody_topics
 from lockflight.policy.gates.rules import changes_since_approval
@@ -93,6 +94,7 @@ def facts_to_decide(change: ChangeRequest, zone: ZoneInfo) -> Iterator[tuple[str
     impact = spec.impact
     yield "What", subject(change)
     yield from data_losses(change)
+    yield from route_rows(change)
     story = story_of(change)
     if warnings := story.warnings(zone):
         yield "History", ". ".join(warnings)
@@ -225,6 +227,8 @@ def dump_item(change: ChangeRequest, zone: ZoneInfo) -> dict[str, object]:
         "findings": [finding.dump() for finding in status.findings],
         "history": dump_history(change),
         "train": status.train.dump() if status.train else None,
+        "route": status.route.dump() if status.route else None,
+        "replaces": spec.replaces.dump() if spec.replaces else None,
         "toDiscuss": list(to_discuss(change)),
         "facts": dict(facts_to_decide(change, zone)),
     }
@@ -243,7 +247,13 @@ def to_discuss(change: ChangeRequest) -> tuple[str, ...]:
 def from_history(change: ChangeRequest, zone: tzinfo = UTC) -> tuple[str, ...]:
     """What happened before that nobody may approve without having seen it."""
     checks = (*describe_replacements(change), *custody_to_discuss(change), *findings_to_discuss(change))
-    return (*story_of(change).warnings(zone), *checks)
+    return (*story_of(change).warnings(zone), *checks, *route_topics(change))
+
+
+def route_topics(change: ChangeRequest) -> tuple[str, ...]:
+    """That it is late, and why its tests say less than usual."""
+    late = [f"late: {describe_lateness(change.spec.replaces)}"] if change.spec.replaces else []
+    return (*late, *change_warnings(change))
 
 
 def topics_of(change: ChangeRequest) -> tuple[str, ...]:
@@ -253,6 +263,9 @@ def topics_of(change: ChangeRequest) -> tuple[str, ...]:
     topics += dict.fromkeys(topic for plan in status.plans for topic, _ in describe_removals(plan.removals, LOSSES))
     if spec.type is ChangeType.EMERGENCY:
         topics.append("emergency")
+    elif status.route is not None and has_own_route(change) and spec.replaces is None:
+        topics.append(status.route.message)
+    topics += route_topics(change)
     if any(e.decision == "Approved" and e.plan_digest != status.plan_digest for e in status.approvals):
         topics.append("its plan changed after an approval")
     if status.not_passed:

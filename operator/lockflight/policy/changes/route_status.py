@@ -31,8 +31,13 @@ def describe_lateness(replaces: Replacement) -> str:
     return f"in place of {replaces.release} on train {replaces.train}, after the cut-off"
 
 
-def describe_route(release: Release | None, promotion: Promotion | None = None) -> str | None:
-    """The route of a promotion, or else of a release that is on its way. None for the usual way without trains."""
+def describe_route(
+    release: Release | None, promotion: Promotion | None = None, *, is_ahead: bool = False
+) -> str | None:
+    """The route of a promotion, or else of a release.
+
+    Old versions recorded no route, so the train is named only for an open promotion, or for a way that ``is_ahead``.
+    """
     if promotion is not None:
         if promotion.status.route is not None:
             return promotion.status.route.message
@@ -43,7 +48,8 @@ def describe_route(release: Release | None, promotion: Promotion | None = None) 
         return None
     if release.status.route is not None:
         return release.status.route.message
-    return f"the usual one, with train {release.status.train}" if release.status.train else None
+    train = release.status.train if is_ahead or promotion is not None else None
+    return f"the usual one, with train {train}" if train else None
 
 
 def route_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
@@ -53,9 +59,11 @@ def route_warnings(release: Release | None, promotion: Promotion | None = None) 
     return tuple(dict.fromkeys(warning for each in sources for warning in each.warnings or ()))
 
 
-def route_lines(release: Release | None, promotion: Promotion | None = None) -> Iterator[str]:
+def route_lines(
+    release: Release | None, promotion: Promotion | None = None, *, is_ahead: bool = False
+) -> Iterator[str]:
     """The route, what a promotion displaces, and the warnings."""
-    if route := describe_route(release, promotion):
+    if route := describe_route(release, promotion, is_ahead=is_ahead):
         yield f"route: {route}"
     if promotion is not None and promotion.status.route is not None and promotion.status.route.displaces:
         yield f"displaces {promotion.status.route.displaces}"

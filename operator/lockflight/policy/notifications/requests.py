@@ -34,6 +34,7 @@ from lockflight.policy.changes.lifecycle import (
 )
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.removals import data_losses
+from lockflight.policy.changes.route_status import route_rows, route_warnings
 from lockflight.policy.changes.story import story_of
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.notifications.message import Item, item_id, plain
@@ -168,6 +169,8 @@ def _about_change(
         _missing(request, "approval") + (f" (CAB meeting {meeting.name})" if meeting else ""),
         *(plain(f"{topic}: {names}", _MAX_LINE) for topic, names in data_losses(change, _MAX_DATA_OBJECTS, stack)),
         *(plain(str(deferral), _MAX_LINE) for deferral in standing_deferrals(change) if deferral.answers),
+        # The warnings of a bulk change may be about other stacks.
+        *(plain(f"{name}: {value}", _MAX_LINE) for name, value in route_rows(change) if stack is None),
         *_history(change, stack),
         *ticket_link(change),
         *_replaced(describe_replacements(change, stack=stack)),
@@ -316,6 +319,7 @@ def sign_off_requests(
                     "It is deployed there and has passed its checks.",
                     *([plain(f"Try it: {url}", _MAX_LINE)] if url else []),
                     *_replaced(replaced),
+                    *(plain(f"Warning: {each}", _MAX_LINE) for each in route_warnings(release, promotion)),
                     _missing(request, "sign-off"),
                     *_what_is_new(status.covers, release),
                 ),

@@ -1,4 +1,4 @@
-"""Write into a change what its approvers have to know besides the plan: its history."""
+"""Write into a change what its approvers have to know besides the plan: its history, and its route."""
 
 from collections.abc import Iterator, Sequence
 
@@ -9,6 +9,7 @@ from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.approvals.lasting import rejection_subject
+from lockflight.policy.changes.change_route import route_of_change
 from lockflight.policy.changes.past import (
     Past,
     decision_events,
@@ -25,13 +26,19 @@ from lockflight.workflow.runtime.status import truncate
 
 
 async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
-    """``status``, the next one of the change, with its history. An outage of the archive holds nothing up."""
+    """``status``, the next one of the change, with history and route. An outage of the archive holds nothing up."""
     is_misplaced = change.spec.releases and change.metadata.namespace != deps.options.root_namespace
     if is_misplaced or change.spec.unauthorized is not None:
         # A bulk change in a stack must not learn about other stacks.
         return status
     planned = change.with_fields(status=status)
     releases = [release for name in releases_of(change) if (release := deps.store.get(Release, *name))]
+    promotions = [
+        each
+        for name in releases_of(change)
+        for each in deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, *name)
+    ]
+    status = status.with_fields(route=route_of_change(planned, releases, promotions))
     recorded, problem = list[HistoryEvent](), None
     try:
         if not change.spec.removes and await _needs_trail(deps, change, releases):

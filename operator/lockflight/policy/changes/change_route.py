@@ -1,0 +1,55 @@
+"""The route in a change's status. Agendas, mails, and tickets have only the change; no gate reads this."""
+
+from collections.abc import Iterator, Sequence
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.api.routes import MAX_ROUTE_TEXT, MAX_WARNINGS, RouteKind, RouteStatus
+from lockflight.policy.changes.route import Route, requested_route
+from lockflight.policy.changes.route_status import route_warnings
+
+
+def route_of_change(
+    change: ChangeRequest, releases: Sequence[Release], promotions: Sequence[Promotion]
+) -> RouteStatus | None:
+    """What the change's ``releases`` and their ``promotions`` say about it; None if nothing is unusual."""
+    if change.spec.removes:
+        return None
+    route = _route(change, releases[0], promotions) if change.spec.release and releases else None
+    warnings = tuple(_warnings(change, releases))[:MAX_WARNINGS]
+    if route is None and not warnings:
+        return None
+    return (route or Route().status()).with_fields(displaces=None, warnings=warnings or None)
+
+
+def _route(change: ChangeRequest, release: Release, promotions: Sequence[Promotion]) -> RouteStatus | None:
+    name, status = change.metadata.name, change.status
+    if status.used_by:
+        first = (each for each in promotions if each.metadata.uid == status.used_by[0].promotion_uid)
+        return next((each.status.route for each in first), status.route)
+    is_open = change.spec.hold is None and not (status.phase is not None and status.phase.ended)
+    if is_open and release.status.route is not None and release.status.route.change == name:
+        return release.status.route
+    # Once a release has been in production, only its promotion tells a rollback from new values.
+    for promotion in (each for each in promotions if is_open and _waits_under(each, name)):
+        route = promotion.status.route
+        if route is not None and route.kind is not RouteKind.TRAIN and route.change in (None, name):
+            return route
+    kind = requested_route(change, release)
+    if kind is None or (kind is RouteKind.HOTFIX and change.spec.hotfix is None):
+        return None
+    wanted = "a candidate's place on its train" if kind is RouteKind.TRAIN else f"route {kind}"
+    return RouteStatus(kind=RouteKind.TRAIN, requested=kind, message=f"asks for {wanted}")
+
+
+def _waits_under(promotion: Promotion, change: str) -> bool:
+    status, ref = promotion.status, promotion.spec.change_request_ref
+    names = (status.change, ref.name if ref and not ref.namespace else None, *(gate.change for gate in status.gates))
+    return change in names and not (status.phase is not None and status.phase.final)
+
+
+def _warnings(change: ChangeRequest, releases: Sequence[Release]) -> Iterator[str]:
+    for release in releases:
+        prefix = f"{release.metadata.namespace}: " if change.spec.releases else ""
+        yield from (f"{prefix}{each}"[:MAX_ROUTE_TEXT] for each in route_warnings(release))
