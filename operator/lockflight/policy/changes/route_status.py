@@ -55,8 +55,9 @@ def describe_route(
 def route_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
     """Why tests of the release say less about production than usual. Each names its environment."""
     route = promotion.status.route if promotion is not None else None
-    sources = (*filter(None, [route]), *(release.status.environments if release is not None else ()))
-    return tuple(dict.fromkeys(warning for each in sources for warning in each.warnings or ()))
+    passages = release.status.environments if release is not None else ()
+    lists = [route.warnings if route is not None else None, *(each.warnings for each in passages)]
+    return tuple(dict.fromkeys(warning for warnings in lists for warning in warnings or ()))
 
 
 def route_lines(
