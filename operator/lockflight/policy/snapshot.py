@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cached_property, wraps
 from typing import TYPE_CHECKING, Any
@@ -103,6 +103,11 @@ class ApplicationReleases(dict[str, Release]):
             if release.status.digest is not None:
                 releases[version_label(release.spec.version), short_digest(release.status.digest)].append(release)
         return dict(releases)
+
+    @cached_property
+    def irreversible(self) -> tuple[Release, ...]:
+        """The releases that cannot be rolled back."""
+        return tuple(each for each in self.values() if each.spec.irreversible())
 
     @cached_property
     def adopted_helm_releases(self) -> frozenset[str]:
@@ -315,6 +320,10 @@ class Snapshot:
     def route_changes(self) -> tuple[ChangeRequest, ...]:
         """The open changes of the stack that ask for a route for this release, for any environment."""
         return self.hotfix_changes
+
+    def under_rules_of(self, destination: Destination) -> "Snapshot":
+        """The snapshot in which approvals are counted as that environment counts them."""
+        return replace(self, effective=destination.effective, calendar=destination.calendar)
 
     def enables(self, route: RouteKind) -> bool:
         """Whether the rules of production let this route hold here."""

@@ -359,7 +359,9 @@ def questions(s: Snapshot) -> Iterator[Question]:
     promotion, release, effective = s.promotion, s.release, s.effective
     changes = {change.metadata.uid: change for change in (s.change, *s.route_changes) if change is not None}
     for change in changes.values():
-        yield from change_approvals_for_target(s, change, (), None).questions(s.rights.persons)
+        destinations = (each for each in s.destinations if each.effective.name != promotion.spec.environment_ref.name)
+        for rules in (s, *map(s.under_rules_of, destinations)):
+            yield from change_approvals_for_target(rules, change, (), None).questions(s.rights.persons)
     if release is not None and promotion.status.phase is Phase.AWAITING_SIGN_OFF:
         yield from sign_offs(promotion, effective, release).questions()
     for rule in rules_needing_approval(s):

@@ -20,7 +20,7 @@ from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, boar
 from lockflight.policy.calendar.meetings import end_of_lead_time
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import version_order, without_config
 
 DEFAULT_VALID_FOR: Final = "168h"
 """How long an approval counts if neither a schedule nor the environment sets it."""
@@ -149,12 +149,13 @@ def _takes_train(
     spec = change.spec
     if spec.type is not ChangeType.NORMAL or spec.hotfix is not None or spec.removes or not spec.release:
         return False
-    routes = effective.spec.routes.enabled if effective.spec.routes else ()
-    if release.spec.type is ReleaseType.CONFIG and RouteKind.VALUES in routes and spec.replaces is None:
-        return False
     # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
     targets = environment.status.targets if environment.metadata.name == effective.name else ()
     running = [each for each in targets if each.application == release.spec.application]
+    routes = effective.spec.routes.enabled if effective.spec.routes else ()
+    asks_for_values = release.spec.type is ReleaseType.CONFIG and RouteKind.VALUES in routes and spec.replaces is None
+    if asks_for_values and without_config(release.spec.version) in {without_config(each.version) for each in running}:
+        return False
     goes_back = any(version_order(each.version) > version_order(release.spec.version) for each in running)
     verified = [each for each in running if each.digest == release.status.digest and each.verified_at is not None]
     has_only_new_values = len(verified) >= max(1, len(environment.clusters))

@@ -52,7 +52,7 @@ from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.lifecycle import ChangeState, change_state, missing_statements, roles_required
 from lockflight.policy.changes.override import override_approvals
 from lockflight.policy.changes.risk import change_base, declared_risk, effective_risk, highest_risk
-from lockflight.policy.changes.route import replacement_approvals
+from lockflight.policy.changes.route import asks_to_skip_lead_time, replacement_approvals
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.effective import normal_change_approvals
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -266,8 +266,10 @@ def with_impossible_schedule(
         # A freeze without an end is usually lifted soon.
         lasting += problems if all(freeze.end is not None for freeze in closed) else []
     for environment, calendar in environments_with_calendars:
+        if environment.spec.change_control is None or asks_to_skip_lead_time(change, environment, calendar):
+            continue
         try:
-            earliest = end_of_lead_time(calendar, change) if environment.spec.change_control else None
+            earliest = end_of_lead_time(calendar, change)
         except InvalidTime:
             # The calendar's own status says so.
             continue

@@ -15,10 +15,11 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount, Tier, find
 from lockflight.api.promotion import Action, WaitingFor
 from lockflight.api.release import Release, ReleaseType
-from lockflight.api.releasecalendar import HotfixRule
+from lockflight.api.releasecalendar import HotfixRule, ReleaseCalendar
 from lockflight.api.routes import MAX_ROUTE_TEXT, Replacement, RouteKind, RouteStatus
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
+from lockflight.policy.calendar.boarding import board_late
 from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, wrong_base
 from lockflight.policy.changes.replacement import why_it_cannot_replace
 from lockflight.policy.environments.queue import redeploys_current_release
@@ -80,9 +81,14 @@ class Route:
         """The route and its authority."""
         if self.replaces is not None:
             return f"replaces {self.replaces.release} on train {self.replaces.train}: {self.authority}"
-        if self.kind is RouteKind.TRAIN:
+        if self.is_usual:
             return f"takes the usual route{self.note}"
         return f"goes as {_NOUNS[self.kind]}: {self.authority}"
+
+    @property
+    def is_usual(self) -> bool:
+        """Whether it takes its own train, which needs nobody's permission."""
+        return self.kind is RouteKind.TRAIN and self.change is None
 
     @property
     def note(self) -> str:
@@ -113,7 +119,9 @@ def route_of(s: Snapshot, now: datetime, *, for_gates: bool = True) -> Route:
         _answer(request, now, is_judged_elsewhere=for_gates and request.is_own)
         for request in _requests(s, s.release, s.effective)
     ]
-    permitted = next((each for each in answers if isinstance(each, Route)), None)
+    routes = (each for each in answers if isinstance(each, Route))
+    # One that only holds for tests before its approval must not hide one that is approved.
+    permitted = min(routes, key=lambda each: each.request is not None, default=None)
     route = permitted or _without_change(s, s.release, [each for each in answers if isinstance(each, RouteRequest)])
     # An emergency owes what it skips, and having been deployed must not settle that.
     is_under_emergency = s.change is not None and is_emergency(s.change)
@@ -141,6 +149,15 @@ def replacement_approvals(change: ChangeRequest, environments: Iterable[Effectiv
     """Return the approvals that a change needs because its release replaces a candidate."""
     rules = (each.spec.routes for each in environments if change.spec.replaces is not None)
     return merge_role_counts(each.replacement_approvals or () for each in rules if each is not None)
+
+
+def asks_to_skip_lead_time(change: ChangeRequest, effective: EffectiveEnvironment, calendar: ReleaseCalendar) -> bool:
+    """Return whether the change needs no lead time in that environment once its route is permitted."""
+    if change.spec.hotfix is not None:
+        return calendar.spec.hotfix is not None and effective.spec.tier in calendar.spec.hotfix.tiers
+    # The rules for replacements are those of production, and hold before it, too.
+    is_enabled = effective.spec.tier is not Tier.PRODUCTION or bool(replacement_approvals(change, [effective]))
+    return change.spec.replaces is not None and is_enabled
 
 
 def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteRequest]) -> Route:
@@ -210,7 +227,8 @@ class _Request:
 def _requests(s: Snapshot, release: Release, effective: EffectiveEnvironment) -> list[_Request]:
     """In production, only the promotion's own change counts. Before it, so do the changes for production."""
     is_controlled = effective.spec.change_control is not None
-    own = (s.change,) if is_controlled and s.change is not None else ()
+    # A back-out runs under the change of another release, whose route is not its own.
+    own = (s.change,) if is_controlled and s.change and s.change.spec.release == release.metadata.name else ()
     others = () if is_controlled and _is_production(s) else s.route_changes
     requests = []
     for change, is_own in (*((each, True) for each in own), *((each, False) for each in others)):
@@ -336,7 +354,9 @@ def _replacement(request: _Request, now: datetime) -> Route | RouteRequest:
     route = _approved_by(request, destination.routes.replacement_approvals or (), "after the cut-off", now)
     if isinstance(route, RouteRequest):
         return _before_approval(request, route, needs_train=False)
-    return replace(route, replaces=wanted, needs_lead_time=False)
+    place = board_late(destination.calendar, wanted, now) if destination.calendar is not None else None
+    until = min(filter(None, (route.until, place.production_until if place else None)), default=None)
+    return replace(route, replaces=wanted, needs_lead_time=False, until=until)
 
 
 def _between_trains(request: _Request) -> Route | RouteRequest:
@@ -353,8 +373,7 @@ def _approved_by(request: _Request, needs: Sequence[RoleCount], what: str, now: 
     """Count the approvals that the route itself needs. Production may need more of them."""
     s, change, name = request.s, request.change, request.name
     plan = change.status.plan_digest if change.status.plan_digest == change_digest(change.status.plans) else None
-    target = request.destination
-    under_its_rules = replace(s, effective=target.effective, calendar=target.calendar) if target else s
+    under_its_rules = s.under_rules_of(request.destination) if request.destination else s
     count = change_approvals_for_target(under_its_rules, change, needs, plan, now=now).count(s.rights, now)
     if count.rejected_by:
         return request.refused(f"change {name} was rejected by {count.rejected_by}")
@@ -410,6 +429,7 @@ def _before_approval(request: _Request, refusal: RouteRequest, *, needs_train: b
     if uses_secrets and request.change.status.plan_digest is None:
         return request.refused(
             f"{destination.effective.name} takes values from a Secret, so change {request.name} can be approved only "
-            "after the tests: the platform team sets spec.routes.testBeforeApproval (docs/routes.md)"
+            "after the tests: the platform team sets spec.routes.testBeforeApproval, in its baseline if it has one "
+            "(docs/routes.md)"
         )
     return refusal

@@ -46,8 +46,7 @@ def later_migrations(s: Snapshot) -> tuple[str, ...]:
     if s.release is None or not _deploys_for_test(s):
         return ()
     history, own = TargetHistory.of(s), version_order(s.release.spec.version)
-    higher = _higher_than(s.release, s.releases_by_name.values())
-    earlier = {each.spec.version for each in higher if each.spec.irreversible() and any(history.passages(each))}
+    earlier = {each.spec.version for each in history.releases.irreversible if any(history.passages(each))}
     in_place = {version for version, certain in history.irreversible_versions().items() if certain}
     return tuple(sorted((each for each in earlier | in_place if version_order(each) > own), key=version_order))
 
@@ -64,13 +63,23 @@ def protected_test(s: Snapshot, route: Route, now: datetime) -> Promotion | None
         other = s.releases_by_name.get(peer.spec.release_ref.name)
         if other is None or peer.status.phase not in _UNDER_TEST or peer.spec.abort:
             continue
-        kind = other.status.route.kind if other.status.route is not None else RouteKind.TRAIN
-        if kind is not RouteKind.TRAIN:
+        if (kind := _route_under_test(other, peer)) is not None:
             if is_automatic and s.enables(kind) and _is_on_its_way(s, other):
                 return peer
-        elif route.replaces is None and _earlier_train(s, other, s.release, now) is not None:
+        elif route.is_usual and _earlier_train(s, other, s.release, now) is not None:
             return peer
     return None
+
+
+def _route_under_test(release: Release, test: Promotion) -> RouteKind | None:
+    """The route of a release that is being tested; None if it has its place on a train."""
+    current, at_start = release.status.route, test.status.route
+    if current is None:
+        return None
+    if current.kind is not RouteKind.TRAIN:
+        return current.kind
+    is_tested_first = at_start is not None and at_start.change is not None and at_start.requested is not None
+    return current.requested if is_tested_first else None
 
 
 def route_of_promotion(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datetime) -> RouteStatus | None:

@@ -34,7 +34,7 @@ def superseded_by(s: Snapshot) -> Promotion | None:
     if (
         s.release is None
         or s.changes
-        or s.route_changes
+        or (s.route_changes and (s.destinations or s.release.spec.type is ReleaseType.HOTFIX))
         or spec.change_request_ref is not None
         or spec.action is not Action.DEPLOY
         or (isinstance(s.drift, Drift) and s.drift.digest and redeploys_current_release(s))

@@ -61,6 +61,8 @@ def _downgrade(inputs: GateInput, highest: str) -> Verdict:
         )
     elif inputs.effective.spec.tier is Tier.PRODUCTION or is_behind_production(s, release):
         advice = "create a release with a higher version"
+    elif not s.destinations:
+        advice = "create a release with a higher version, or have the platform team enable routes (docs/routes.md)"
     else:
         advice = (
             "create a release with a higher version. To test a fix instead, first raise its change for production, "
@@ -97,8 +99,10 @@ def _displaces(inputs: GateInput, highest: str, now: datetime) -> Verdict | None
         return None
     if inputs.release.spec.type is ReleaseType.HOTFIX:
         reason, who = reasons.NOT_A_HOTFIX, "a confirmed hotfix"
-    else:
+    elif inputs.snapshot.destinations:
         reason, who = reasons.ROUTE_NOT_PERMITTED, "a release with an approved route"
+    else:
+        return None
     message = f"only {who} may replace {highest}, the higher version that runs here: {request.problem}"
     return waiting(reason, message, waiting_for=request.waiting_for)
 

@@ -387,6 +387,9 @@ async def assign_trains(
             continue
         waits = any(is_open(p) and p.spec.environment_ref.name in names for p in promotions)
         boarded = rows.get(calendar_key(calendar))
+        if boarded is not None and boarded.replaces is not None:
+            # Its route gives and takes this place. Assigned here, the place would outlast the change that permits it.
+            continue
         # The calendar may not have been approved yet when the release was new.
         if not waits and not (boarded is None and (fresh or needs)):
             continue
