@@ -319,3 +319,23 @@ async def test_an_unknown_cluster_is_named(fake: FakeWorld) -> None:
         "spec.target.clusters of production names su, but lockflight-system has no such Cluster (eu, us)"
         in (ready["message"])
     )
+
+
+@pytest.mark.parametrize(("version", "phase"), [("1.0.0", "Succeeded"), ("1.1.0", "Waiting")])
+async def test_only_new_values_pass_an_added_environment_and_do_so_in_all_clusters(
+    fake: FakeWorld, version: str, phase: str
+) -> None:
+    await regions(fake, routes={"enabled": ["Values"]})
+    await approved(fake)
+    await fake.advance(hours=2)
+    await fake.advance(days=2)
+    await fake.release("1.1.0")
+    await fake.environment("integration", INTEGRATION)
+    await fake.edit("Environment", "production", promotesFrom=["integration"], values={"replicas": 3})
+    await fake.change("values", f"payments-{version}", "HelmRollback")
+    await fake.promote(f"payments-{version}", "production", name="again")
+    await fake.settle()
+    await fake.approve("values")
+    await fake.advance(seconds=10)
+    await fake.advance(hours=2)
+    assert await fake.phase("again") == phase, await fake.succeeded_message("again")

@@ -39,7 +39,7 @@ def wrong_base(s: Snapshot) -> str | None:
 
 def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | None:
     """What Helm's storage shows in place of the base or the hotfix; None if it shows those."""
-    if _runs_in_another_cluster(s, (base, hotfix)):
+    if runs_in_any_cluster(s, (base, hotfix)):
         return None
     expected = {short_digest(each.status.digest) for each in (base, hotfix) if each.status.digest is not None}
     deployed = [each for each in s.revisions if each.status is HelmStatus.DEPLOYED]
@@ -49,7 +49,7 @@ def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | Non
     return ", ".join(unexpected).replace("_", "+") if unexpected else None
 
 
-def _runs_in_another_cluster(s: Snapshot, releases: Iterable[Release]) -> bool:
+def runs_in_any_cluster(s: Snapshot, releases: Iterable[Release]) -> bool:
     """Return whether one of these runs in any cluster of the environment. Until a promotion has reached all of them,
     others run something else."""
     if s.environment is None or not s.environment.clusters:

@@ -20,7 +20,7 @@ from lockflight.api.routes import MAX_ROUTE_TEXT, Replacement, RouteKind, RouteS
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
 from lockflight.policy.calendar.boarding import board_late
-from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, wrong_base
+from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, runs_in_any_cluster, wrong_base
 from lockflight.policy.changes.replacement import why_it_cannot_replace
 from lockflight.policy.environments.queue import redeploys_current_release
 from lockflight.policy.environments.running import TargetHistory
@@ -183,7 +183,8 @@ def _goes_back(s: Snapshot, release: Release) -> bool:
 
 def _runs_here(s: Snapshot, release: Release) -> bool:
     passages = (each for each in TargetHistory.of(s).passages(release) if each.digest == release.status.digest)
-    is_shown = any(each.signed and each.running_since is not None for each in passages)
+    # Between two clusters, the release's own status does not show it as running.
+    is_shown = any(each.signed and (each.running_since or runs_in_any_cluster(s, [release])) for each in passages)
     # Nothing starts without a plan, and with a plan, Helm's storage was read.
     return is_shown and s.promotion.spec.action is Action.DEPLOY and (s.plan is None or redeploys_current_release(s))
 
