@@ -20,7 +20,12 @@ from lockflight.api.routes import MAX_ROUTE_TEXT, Replacement, RouteKind, RouteS
 from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import lacks_submission, merge_role_counts
 from lockflight.policy.calendar.boarding import board_late
-from lockflight.policy.changes.base_release import has_reached_production, is_behind_production, runs_in_any_cluster, wrong_base
+from lockflight.policy.changes.base_release import (
+    has_reached_production,
+    is_behind_production,
+    runs_in_any_cluster,
+    wrong_base,
+)
 from lockflight.policy.changes.replacement import why_it_cannot_replace
 from lockflight.policy.environments.queue import redeploys_current_release
 from lockflight.policy.environments.running import TargetHistory
