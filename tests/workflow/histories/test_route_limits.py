@@ -99,12 +99,13 @@ async def test_a_replacement_that_misses_its_train_takes_the_next_one(company, s
     assert await runs(company, "production") == "1.1.1"
 
 
-async def test_a_build_that_production_has_left_behind_is_no_candidate(company):
-    abandoned = await company.build("payments", "0.9.0")
-    await company.until("2027-02-17")
+@pytest.mark.parametrize(("month", "then_runs"), [("02", "1.1.0"), ("03", "1.0.0")])
+async def test_a_build_that_production_has_overtaken_can_be_replaced_only_on_its_own_train(company, month, then_runs):
+    replaces = {"release": await company.build("payments", "0.9.0"), "train": f"2027.{month}"}
+    await company.until(f"2027-{month}-17")
     release = await company.tested("1.1.0")
-    await company.approved("late", release, "HelmRollback", replaces=REPLACES | {"release": abandoned})
-    assert await runs(company, "uat") == "1.0.0"
+    await company.approved("late", release, "HelmRollback", replaces=replaces)
+    assert await runs(company, "uat") == then_runs
 
 
 async def test_a_replacement_keeps_its_train_after_the_candidate_was_pruned(company):

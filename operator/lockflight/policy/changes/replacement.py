@@ -7,7 +7,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import Replacement
 from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, board_late, calendar_key
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.changes.base_release import has_reached_production
+from lockflight.policy.changes.base_release import has_reached_production, is_behind_production
 from lockflight.policy.changes.route_status import successor_of
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.versions import version_order
@@ -44,6 +44,8 @@ def obstacle_to_replacing(
     train = current_train(candidate, calendar, now)
     if train is None or train.name != wanted.train:
         return f"{wanted.release} is not on train {wanted.train}"
+    if train.missed and is_behind_production(s, candidate):
+        return f"{wanted.release} missed its train, and production runs a higher version, so it is no candidate anymore"
     return None
 
 
