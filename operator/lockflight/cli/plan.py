@@ -7,6 +7,7 @@ from zoneinfo import ZoneInfo
 
 import click
 
+from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import format_duration
 from lockflight.api.promotion import Outcome, WaitingFor
@@ -22,7 +23,14 @@ from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.promotion import describe_wait
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.forecast.outlook import Outlook
-from lockflight.policy.forecast.path import GatesAtTime, PathStage, ReleasePath, forecast_path, gates_at_time
+from lockflight.policy.forecast.path import (
+    GatesAtTime,
+    PathStage,
+    ReleasePath,
+    forecast_path,
+    forecast_return,
+    gates_at_time,
+)
 from lockflight.policy.terms.verdicts import NamedVerdict
 
 _UTC: Final = ZoneInfo("UTC")
@@ -51,7 +59,8 @@ def plan(app: App, release: str, *, environment: str, day: str | None, root: str
     if environment not in objects.effective_environments:
         msg = f'environments.lockflight.dev "{environment}" not found in {app.namespace}: see {app.command("board")}'
         raise NotFoundError(msg)
-    path = forecast_path(objects, release_object, environment, app.now())
+    asked = (objects, release_object, environment, app.now())
+    path = forecast_return(*asked) or forecast_path(*asked)
     gates_then = _then(objects, release_object, path, parse_time(day)) if day else None
     role_holders = RoleHolders(app)
     if app.as_data:
@@ -122,6 +131,8 @@ def _headline(path: ReleasePath, target: str, role_holders: RoleHolders, zone: Z
 
 def _next(stage: PathStage, role_holders: RoleHolders, zone: ZoneInfo = _UTC) -> str:
     """What has to happen next: an action by a person, or a time."""
+    if stage.blocked is not None and stage.blocked.gate == reasons.VERSION:
+        return f"{stage.environment} would reject it: {stage.blocked.verdict.message}"
     if stage.blocked is not None:
         return (
             f"{stage.blocked.gate} in {stage.environment} is closed, and nobody can open it: "

@@ -257,10 +257,7 @@ def check_environment(inputs: GateInput, upstream: str) -> Verdict:
         )
     if row is None:
         before = _deleted_namesake(s, upstream)
-        return waiting(
-            reasons.UPSTREAM_NOT_PASSED,
-            f"{release} has not been deployed to {upstream} yet: promote it there first{before}",
-        )
+        return waiting(reasons.UPSTREAM_NOT_PASSED, f"{release} has not been deployed to {upstream} yet{before}")
     for promotion in s.upstream_promotions:
         if promotion.metadata.uid == row.promotion_uid and promotion.status.phase is Phase.REJECTED:
             return denied(

@@ -46,6 +46,7 @@ from lockflight.policy.promotion.obstacles import (
     describe_obstacles,
     environments_to_plan,
     find_obstacles,
+    hotfix_obstacles,
     promotable_reason,
 )
 from lockflight.policy.records import hold_entry
@@ -94,15 +95,18 @@ async def set_promotable_condition(
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     previous = find(release.status.conditions, reasons.PROMOTABLE)
     skipped = _skipped_as_lower(deps, release, environments, effective_environments)
-    state = hash((_promotable_inputs(release, environments), skipped))
+    created = release.metadata.creation_timestamp
+    is_moving = (created is not None and now - created < _NEW_RELEASE_AGE) or any(map(is_open, promotions))
+    lacked = tuple(each for each in release.status.obstacles if each.gate == reasons.VERSION)
+    is_awaited = _follow_candidate(deps, release, environments) or is_moving or release.status.in_use
+    lacks = _missing_hotfixes(deps, release, environments) if is_awaited or lacked else ()
+    state = hash((_promotable_inputs(release, environments), skipped, lacks))
     changed = deps.checked.promotable_changed(uid, state)
     # A ConfigMap or Secret with values may have been corrected, which ``state`` does not show.
     if previous is not None and not changed and previous.reason != reasons.CHART_UNUSABLE:
         deps.checked.record_promotable(uid, state)
         return release
-    created = release.metadata.creation_timestamp
-    young = created is not None and now - created < _NEW_RELEASE_AGE
-    if release.status.digest is None or not (young or any(is_open(p) for p in promotions)):
+    if release.status.digest is None or not (is_moving or lacks != lacked):
         return release
     plans: dict[str, Plan | PlanProblem] = {}
     of_plans: list[Obstacle] = []
@@ -132,7 +136,7 @@ async def set_promotable_condition(
     unsupported = await find_unsupported(deps, release, environments, effective_environments)
     release = _latest(deps, release) if any(e.spec.deployer for e in effective_environments.values()) else release
     found = find_obstacles(release, environments, effective_environments, plans, rights, now)
-    obstacles = (*unsupported, *found, *dict.fromkeys(of_plans))[:_MAX_OBSTACLES]
+    obstacles = (*unsupported, *lacks, *found, *dict.fromkeys(of_plans))[:_MAX_OBSTACLES]
     text = describe_obstacles(obstacles) or skipped
     reason = reasons.LOWER_VERSION if skipped and not obstacles else promotable_reason(obstacles, plans)
     promotable = condition(
@@ -146,7 +150,7 @@ async def set_promotable_condition(
     )
     status = release.status.with_fields(obstacles=obstacles, conditions=merge(release.status.conditions, [promotable]))
     written = await write_status(deps, release, status, guarded=True)
-    deps.checked.record_promotable(uid, hash((_promotable_inputs(written, environments), skipped)))
+    deps.checked.record_promotable(uid, hash((_promotable_inputs(written, environments), skipped, lacks)))
     if text and (previous is None or previous.message != promotable.message):
         deps.events.emit(written, Severity.WARNING, promotable.reason, promotable.message)
     return written
@@ -159,6 +163,27 @@ def _promotable_inputs(release: Release, environments: Mapping[str, Environment]
     targets = (each for name in sorted(closed & environments.keys()) for each in environments[name].status.targets)
     running = [each.release for each in targets if each.application == release.spec.application]
     return hash((len(release.status.evidence), len(release.status.images), release.status.artifacts, *rules, *running))
+
+
+def _follow_candidate(deps: Deps, release: Release, environments: Mapping[str, Environment]) -> bool:
+    """Whether it was in UAT and waits for its train. It then follows the promotions of a hotfix that displaces it."""
+    tiers = {environments[each.name].spec.tier for each in release.status.environments if each.name in environments}
+    has_train = any(deps.clock.now() < each.production_until and not each.missed for each in release.status.trains)
+    is_candidate = has_train and Tier.UAT in tiers and Tier.PRODUCTION not in tiers
+    if is_candidate:
+        deps.store.promotions_of(release.metadata.namespace, release.spec.application)
+    return is_candidate
+
+
+def _missing_hotfixes(deps: Deps, release: Release, environments: Mapping[str, Environment]) -> tuple[Obstacle, ...]:
+    """Subscribes only to the releases that can be hotfixes. A new one is noticed through its promotions."""
+    stack = release.metadata.namespace
+    with deps.store.without_tracking():
+        siblings = deps.store.siblings(stack, release.spec.application)
+    for name, each in siblings.items():
+        if each.spec.based_on is not None and each.status.in_use:
+            deps.store.get(Release, stack, name)
+    return tuple(hotfix_obstacles(release, siblings, environments))
 
 
 def _skipped_as_lower(

@@ -2,6 +2,7 @@
 
 import copy
 import json
+import pickle
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -64,7 +65,7 @@ class FakeApi:
         """All objects, or those with the labels ``key=value,…``."""
         wanted = dict(term.split("=") for term in selector.split(",")) if selector else {}
         return [
-            copy.deepcopy(o)
+            pickle.loads(pickle.dumps(o))  # noqa: S301 - several times as fast as deepcopy
             for (k, n, _), o in self.objects.items()
             if k == kind.name and namespace in (None, n) and wanted.items() <= o["metadata"].get("labels", {}).items()
         ]

@@ -170,7 +170,7 @@ _BY_GATE = {
     reasons.EVIDENCE: "somebody with permission attests it: lockflight -n {stack} attest {release} --type TYPE "
     f"--junit FILE; or {_ANOTHER_VERSION} --evidence TYPE=Passed",
     reasons.HOLD: "ask who put it on hold, then: lockflight -n {stack} unhold {release}",
-    reasons.VERSION: "to go back: lockflight -n {stack} promote {release} --env {environment} --rollback",
+    reasons.VERSION: f"do what the message says, or {_ANOTHER_VERSION}",
     reasons.REQUIRES: "promote a compatible version of the other application: lockflight -n {stack} board; or "
     f"{_ANOTHER_VERSION} --requires APPLICATION=RANGE",
     reasons.CADENCE: "wait: it continues automatically with its train; see lockflight -n {stack} calendar",

@@ -1,6 +1,6 @@
 """How a release relates to what production runs: whether it is based on that, is that, or is older."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from lockflight.api.release import Release
 from lockflight.policy.snapshot import Snapshot
@@ -68,11 +68,15 @@ def _runs_in_production(s: Snapshot, release: Release) -> bool:
     )
 
 
+def running_in_production(s: Snapshot) -> Iterator[Release]:
+    """Return the application's releases that production runs."""
+    return (each for each in s.releases_by_name.values() if _runs_in_production(s, each))
+
+
 def is_behind_production(s: Snapshot, release: Release) -> bool:
     """Return whether production runs a higher version."""
     own = version_order(release.spec.version)
-    running = (each for each in s.releases_by_name.values() if _runs_in_production(s, each))
-    return any(version_order(each.spec.version) > own for each in running)
+    return any(version_order(each.spec.version) > own for each in running_in_production(s))
 
 
 def has_reached_production(s: Snapshot, release: Release) -> bool:

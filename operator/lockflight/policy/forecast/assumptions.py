@@ -20,11 +20,13 @@ from lockflight.api.changerequest import (
     Schedule,
     Strategy,
 )
-from lockflight.api.common import CREATOR_ANNOTATION, MAX_ROLE_COUNT, Meta
+from lockflight.api.common import MAX_ROLE_COUNT
 from lockflight.api.release import Passage, Release
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import FOREVER
-from lockflight.policy.changes.automatic import draft_change, draft_rollback_plan
+from lockflight.policy.changes.automatic import draft_rollback_plan
+from lockflight.policy.changes.expected_route import NEW_CHANGE as NEW_CHANGE
+from lockflight.policy.changes.expected_route import SOMEBODY, expected_change
 from lockflight.policy.changes.override import freezes_for_promotion, promotion_target
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.digests import canonical_digest, change_digest
@@ -33,11 +35,8 @@ from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.policy.upstream import find_passage
 
-NEW_CHANGE: Final = "new-change"
-"""The name of a change that does not exist yet."""
 _LONG_SCHEDULE: Final = timedelta(days=800)
-_SOMEBODY: Final = "somebody"
-_ASSESSED: Final = DeclaredRisk(assessment=_SOMEBODY)
+_ASSESSED: Final = DeclaredRisk(assessment=SOMEBODY)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +47,7 @@ class AssumedRights(Rights):
 
     def may(self, question: Question) -> bool | None:
         """Return whether the person may do this."""
-        if question.user.startswith(f"{_SOMEBODY} "):
+        if question.user.startswith(f"{SOMEBODY} "):
             return ASSUMED_RIGHTS.may(question)
         return self.known.may(question)
 
@@ -67,11 +66,6 @@ def without_change(s: Snapshot) -> Snapshot:
     return _in_all_clusters(
         s, lambda each: replace(each, changes=(), bulk_change=None, standard_change=None, standard_uses=())
     )
-
-
-def with_approved_route(s: Snapshot) -> Snapshot:
-    """Return the snapshot in which the change that asks for a route gets its approvals."""
-    return _in_all_clusters(s, lambda each: replace(each, assumes_route=True))
 
 
 def _in_all_clusters(s: Snapshot, change: Callable[[Snapshot], Snapshot]) -> Snapshot:
@@ -166,7 +160,7 @@ def _settles_debts(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -
 
 def _without_debts(change: ChangeRequest, now: datetime) -> ChangeRequest:
     debts = tuple(
-        row if row.settled_by is not None or row.due_by > now else row.with_fields(settled_by=_SOMEBODY)
+        row if row.settled_by is not None or row.due_by > now else row.with_fields(settled_by=SOMEBODY)
         for row in change.status.debts
     )
     return change.with_fields(status=change.status.with_fields(debts=debts))
@@ -180,7 +174,7 @@ def _gets_approved_change(s: Snapshot, verdict: Verdict, at: datetime, now: date
     if change is None:
         return None
     if verdict.reason == reasons.NOT_SUBMITTED:
-        entry = Submission(role="requester", by=f"{_SOMEBODY} else", generation=change.metadata.generation)
+        entry = Submission(role="requester", by=f"{SOMEBODY} else", generation=change.metadata.generation)
         return _with_status(s, change, submissions=(*change.status.submissions, entry))
     plan = s.plan if isinstance(s.plan, Plan) else placeholder_plan(s, change)
     if not isinstance(s.plan, Plan):
@@ -198,29 +192,13 @@ def _gets_approved_change(s: Snapshot, verdict: Verdict, at: datetime, now: date
 def _new_change(s: Snapshot, at: datetime) -> Snapshot | None:
     """Return the snapshot with a normal change that was created at ``at``; None if the environment accepts none."""
     control = s.effective.spec.change_control if s.effective else None
-    release, promotion = s.release, s.promotion
+    release = s.release
     if control is None or control.normal is None or release is None or s.effective is None:
         return None
     plan = s.plan if isinstance(s.plan, Plan) else None
-    spec = draft_change(
-        release,
-        s.effective.name,
-        None,
-        first=not s.revisions,
-        irreversible=bool(plan and plan.irreversible),
-        pattern=None,
-    )
-    change = ChangeRequest(
-        metadata=Meta(
-            name=NEW_CHANGE,
-            namespace=promotion.metadata.namespace,
-            uid=NEW_CHANGE,
-            creation_timestamp=at,
-            annotations={CREATOR_ANNOTATION: _SOMEBODY},
-        ),
-        spec=spec,
-    )
-    return replace(s, changes=(_completed(change, s),), bulk_change=None)
+    irreversible = bool(plan and plan.irreversible)
+    change = expected_change(release, s.effective.name, at, first=not s.revisions, irreversible=irreversible)
+    return replace(s, changes=(_completed(change, s),), bulk_change=None, assumes_route=True)
 
 
 def placeholder_plan(s: Snapshot, change: ChangeRequest) -> Plan:
@@ -253,7 +231,7 @@ def _approves(s: Snapshot, change: ChangeRequest, verdict: Verdict) -> Snapshot 
         Approval(
             role=role,
             decision="Approved",
-            by=f"{_SOMEBODY} {number} of {role}",
+            by=f"{SOMEBODY} {number} of {role}",
             generation=change.metadata.generation,
             plan_digest=change.status.plan_digest,
         )
@@ -291,12 +269,12 @@ def _completed(change: ChangeRequest, s: Snapshot) -> ChangeRequest:
     rollback = draft_rollback_plan(s.release, first=not s.revisions, irreversible=irreversible) if s.release else None
     if rollback is None or (change.spec.rollback_plan and change.spec.rollback_plan.strategy is rollback.strategy):
         # The usual plan is there already. If it is not possible, people roll back by hand.
-        rollback = RollbackPlan(strategy=Strategy.MANUAL, steps=(_SOMEBODY,))
-    risk = change.spec.risk.with_fields(assessment=_SOMEBODY) if change.spec.risk else None
+        rollback = RollbackPlan(strategy=Strategy.MANUAL, steps=(SOMEBODY,))
+    risk = change.spec.risk.with_fields(assessment=SOMEBODY) if change.spec.risk else None
     spec = change.spec.with_fields(
         risk=risk or _ASSESSED,
         rollback_plan=rollback,
-        impact=(change.spec.impact or Impact()).with_fields(security=_SOMEBODY),
+        impact=(change.spec.impact or Impact()).with_fields(security=SOMEBODY),
     )
     meta = change.metadata.with_fields(generation=change.metadata.generation + 1)
     return change.with_fields(spec=spec, metadata=meta)

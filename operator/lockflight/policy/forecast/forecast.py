@@ -12,8 +12,10 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.promotion import Forecast, Outcome, WaitingFor
 from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.changes.expected_route import with_expected_route
 from lockflight.policy.changes.route import route_of
-from lockflight.policy.forecast.assumptions import NEW_CHANGE, assume_resolved, with_approved_route, without_change
+from lockflight.policy.changes.route_advice import how_to_raise
+from lockflight.policy.forecast.assumptions import NEW_CHANGE, assume_resolved, without_change
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.verdicts import NamedVerdict, waiting
@@ -128,7 +130,12 @@ class _Search:
         return stuck
 
     def assume_route(self) -> bool:
-        """Assume the approvals of a route that a change asks for. Returns whether any were missing."""
+        """Assume the change and the approvals that the release's route needs. Returns whether any were missing."""
+        if (step := how_to_raise(self.s, self.at)) is not None:
+            cause = NamedVerdict(reasons.CHANGE_CONTROL, waiting(reasons.NO_MATCHING_CHANGE, step))
+            self.people[WaitingFor(who="requester", what=step)] = cause
+            self.s = with_expected_route(self.s, self.at)
+            return True
         request = route_of(self.s, self.at).request
         if request is None or not request.waiting_for:
             return False
@@ -136,7 +143,7 @@ class _Search:
             # With a change of its own, gate ChangeControl names the same people.
             cause = NamedVerdict(reasons.CADENCE, waiting(reasons.ROUTE_NOT_PERMITTED, request.problem))
             self.people |= dict.fromkeys(request.waiting_for, cause)
-        self.s = with_approved_route(self.s)
+        self.s = with_expected_route(self.s, self.at)
         return True
 
     def _denied(self, row: NamedVerdict) -> NamedVerdict | None:

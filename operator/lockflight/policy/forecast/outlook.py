@@ -34,7 +34,7 @@ from lockflight.policy.snapshot import EffectiveEnvironment, RelatedApplication,
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Revision, deployer_user
 from lockflight.policy.terms.rights import AssumedRights, Signature, UntrustedSignature
-from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, passed
+from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, passed, waiting
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,10 +90,20 @@ class Outlook:
         if missing is not None and row.gate == reasons.PROVENANCE and row.verdict.outcome is not Outcome.NOT_APPLICABLE:
             # Without the images, roots, and mirrors that the operator has, a closed gate would mean nothing.
             return NamedVerdict(row.gate, passed(f"not checked: {missing}"))
+        if missing is not None and row.verdict.reason == reasons.NO_RUNNING_RELEASE and self.snapshot.revisions:
+            # Something runs, but only the operator can compare the release with it.
+            return NamedVerdict(row.gate, _exceeded_pattern(self.snapshot.change) or passed(f"not checked: {missing}"))
         if missing is None or row.verdict.outcome is not Outcome.PASSED:
             return row
         message = f"{row.verdict.message}; not checked: {missing}"
         return NamedVerdict(row.gate, replace(row.verdict, message=message))
+
+
+def _exceeded_pattern(change: ChangeRequest | None) -> Verdict | None:
+    approved = find(change.status.conditions, reasons.APPROVED) if change is not None else None
+    if approved is None or approved.reason != reasons.PATTERN_EXCEEDED:
+        return None
+    return waiting(approved.reason, approved.message)
 
 
 class Stack(Protocol):
@@ -106,7 +116,7 @@ class Stack(Protocol):
     def open_promotion(self, release: str, environment: str) -> Promotion | None:
         """Return the open promotion of the release to the environment."""
 
-    def outlook(self, release: Release, environment: str) -> Outlook:
+    def outlook(self, release: Release, environment: str, promotion: Promotion | None = None) -> Outlook:
         """Return the input for the gates. ``release`` may carry assumed proofs of passing."""
 
 

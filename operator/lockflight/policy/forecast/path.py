@@ -9,7 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.common import MAX_DURATION, Tier, parse_duration
 from lockflight.api.environment import Require
 from lockflight.api.freezewindow import versions_in_force
-from lockflight.api.promotion import Outcome, Phase, Promotion, PromotionStatus, WaitingFor
+from lockflight.api.promotion import Action, ChangeRef, Outcome, Phase, Promotion, PromotionStatus, WaitingFor
 from lockflight.api.release import Passage, Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.routes import RouteKind
@@ -22,6 +22,9 @@ from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.schedule import EntryKind, build_schedule
 from lockflight.policy.calendar.times import YEARS, InvalidTime, load_time_zone
 from lockflight.policy.calendar.windows import FOREVER, Target, critical_freezes, freeze_selects
+from lockflight.policy.changes.automatic import higher_version
+from lockflight.policy.changes.base_release import is_behind_production
+from lockflight.policy.changes.expected_route import lacks_only_a_change, with_expected_route
 from lockflight.policy.changes.replacement import with_place
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.pause import time_between_clusters
@@ -32,14 +35,16 @@ from lockflight.policy.environments.waves import (
     pause_ends_at,
     promotion_in,
 )
-from lockflight.policy.forecast.assumptions import NEW_CHANGE, with_approved_route, with_passage
+from lockflight.policy.forecast.assumptions import NEW_CHANGE, with_passage
 from lockflight.policy.forecast.clusters import forecast_further_clusters
 from lockflight.policy.forecast.forecast import Delay, StartForecast, forecast_start, people_to_act
 from lockflight.policy.forecast.outlook import Outlook, Stack
 from lockflight.policy.gates import evaluate_all
+from lockflight.policy.gates.way_ahead import expected_path
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.verdicts import NamedVerdict
-from lockflight.policy.upstream import find_passage, upstream_path
+from lockflight.policy.upstream import find_passage
 
 _MAX_NOTES = 12
 _WITHOUT_MEETING = (RouteKind.STANDARD, RouteKind.EMERGENCY)
@@ -69,7 +74,9 @@ def waypoints(
     raised = now if change is None or change.metadata.name == NEW_CHANGE else change.metadata.creation_timestamp
     # The notes up to a fault in the calendar are kept.
     with suppress(InvalidTime, UnknownTrain):
-        for notes_of_one_kind in _calendar_notes(s, raised or now, reached, start, now):
+        for notes_of_one_kind in _calendar_notes(
+            replace(s, changes=forecast.assumed.changes), raised or now, reached, start, now
+        ):
             notes += notes_of_one_kind
     ordered = sorted(dict.fromkeys(notes), key=lambda note: note.at)
     return tuple(ordered[-_MAX_NOTES:])
@@ -88,7 +95,7 @@ def _calendar_notes(
         zone = load_time_zone(calendar.spec.time_zone)
         return f"{when.astimezone(zone):%Y-%m-%d %H:%M %Z}" if when != FOREVER else "it is lifted"
 
-    route = route_of(with_approved_route(s), start)
+    route = route_of(with_expected_route(s, now), start)
     goes_to_meeting = is_controlled and route.needs_lead_time and route.kind not in _WITHOUT_MEETING
     meeting = meeting_for(calendar, raised) if goes_to_meeting else None
     if meeting is not None and meeting.at >= now:
@@ -175,6 +182,39 @@ def forecast_path(objects: Stack, release: Release, target: str, now: datetime) 
     return ReleasePath(release.metadata.name, now, tuple(stages.values()))
 
 
+def forecast_return(objects: Stack, release: Release, target: str, now: datetime) -> ReleasePath | None:
+    """Forecast new values or a rollback in an environment that the release has passed; None if nobody asks for one."""
+    s = objects.outlook(release, target).snapshot
+    passage = find_passage(s, target)
+    if passage is None or not passage.signed:
+        return None
+    own = (each for each in s.upstream_promotions if each.spec.environment_ref.name == target)
+    waiting = next((each for each in own if _waits_to_deploy(each)), None)
+    promotion = waiting or _under_unused_change(s, release)
+    if promotion is None:
+        return None
+    stage, _ = _coming_stage(objects.outlook(release, target, promotion), release, waiting, now, now)
+    return ReleasePath(release.metadata.name, now, (stage,))
+
+
+def _waits_to_deploy(promotion: Promotion) -> bool:
+    status = promotion.status
+    has_ended = status.phase is not None and status.phase.final
+    return not has_ended and status.execution is None and promotion.spec.action is not Action.REMOVE
+
+
+def _under_unused_change(s: Snapshot, release: Release) -> Promotion | None:
+    """The promotion that somebody will create for an open change."""
+    change = s.change
+    if change is None or change.status.used_by or (change.status.phase is not None and change.status.phase.ended):
+        return None
+    if not is_behind_production(s, release):
+        return s.promotion
+    reference = ChangeRef(name=change.metadata.name)
+    spec = s.promotion.spec.with_fields(action=Action.ROLLBACK, change_request_ref=reference)
+    return s.promotion.with_fields(spec=spec)
+
+
 def _order(objects: Stack, release: Release, target: str, now: datetime) -> Iterator[str]:
     """Yield the environments on the path, ``target`` last. Cycles are followed only once."""
     ordered: list[str] = []
@@ -191,11 +231,11 @@ def _order(objects: Stack, release: Release, target: str, now: datetime) -> Iter
 
 
 def _before(objects: Stack, release: Release, name: str, now: datetime) -> Sequence[str]:
-    """Return the environments that must be passed directly before ``name``. A hotfix may skip some."""
-    s = with_approved_route(objects.outlook(release, name).snapshot)
+    """Return the environments that must be passed directly before ``name``. Its route may skip some."""
+    s = objects.outlook(release, name).snapshot
     if s.environment is None or s.effective is None:
         return ()
-    return upstream_path(GateInput(s, release, s.environment, s.effective), now).names
+    return expected_path(GateInput(s, release, s.environment, s.effective), now).names
 
 
 def _stage(
@@ -216,11 +256,26 @@ def _stage(
     reached = max(reached, pause) if pause is not None else reached
     if open_ is not None and open_.status.execution is not None and not is_between_clusters(open_):
         return _running_stage(s, name, tier, open_, takes, now, release)
-    gates = outlook.verdicts(reached)
-    uncertain = _closed_for_own_reasons([each for each in gates if each.gate in outlook.not_evaluated])
-    denied = next((v for v in uncertain if v.verdict.outcome is Outcome.DENIED), None)
+    return _coming_stage(outlook, release, open_, reached, now)
+
+
+def _coming_stage(
+    outlook: Outlook, release: Release, open_: Promotion | None, reached: datetime, now: datetime
+) -> tuple[PathStage, Release]:
+    """Return the leg of a promotion that has yet to start, or to be created."""
+    s = outlook.snapshot
+    name, effective, takes = s.promotion.spec.environment_ref.name, s.effective, expected_duration(s)
+    if s.environment is None or effective is None:
+        return PathStage(name, ""), release
+    tier, gates = effective.spec.tier.value, outlook.verdicts(reached)
     forecast = forecast_start(s, reached, given_at=now, resolved_gates=outlook.not_evaluated)
-    people = (*_promotes(effective, release, name, open_), *forecast.people, *people_to_act(uncertain))
+    uncertain = _closed_for_own_reasons([each for each in gates if each.gate in outlook.not_evaluated], forecast)
+    denied = next((v for v in uncertain if v.verdict.outcome is Outcome.DENIED), None)
+    is_promoted = open_ is not None or _is_automatic(GateInput(s, release, s.environment, effective), now)
+    promotes = () if is_promoted or denied or forecast.blocked else (_promotes(s.promotion),)
+    # Without its change, the promotion of a lower version may be rejected.
+    first = forecast.people[:1] if lacks_only_a_change(s, now) else ()
+    people = (*first, *promotes, *forecast.people, *people_to_act(uncertain))
     start = forecast.start if denied is None else None
     stage = PathStage(
         name, tier, reached, start, duration=takes, promotion=open_, people=tuple(dict.fromkeys(people)),
@@ -240,9 +295,12 @@ def _stage(
     return stage, with_passage(release, _passage(s, name, further.end)) if further.end is not None else release
 
 
-def _closed_for_own_reasons(gates: Sequence[NamedVerdict]) -> list[NamedVerdict]:
-    """What waits for the environments before is settled when this one is reached."""
-    return [each for each in gates if not each.verdict.open and each.verdict.reason != reasons.UPSTREAM_NOT_PASSED]
+def _closed_for_own_reasons(gates: Sequence[NamedVerdict], forecast: StartForecast) -> list[NamedVerdict]:
+    """What waits for the environments before is settled when this one is reached, and today's queue by its train."""
+    settled = {reasons.UPSTREAM_NOT_PASSED}
+    if any(each.gate == reasons.CADENCE for each in forecast.delays):
+        settled.add(reasons.QUEUED_BEHIND_PROMOTION)
+    return [each for each in gates if not each.verdict.open and each.verdict.reason not in settled]
 
 
 def _reached(
@@ -282,13 +340,23 @@ def _people_to_finish(s: Snapshot, status: PromotionStatus) -> str:
     return ", ".join(dict.fromkeys(roles)) or "operator"
 
 
-def _promotes(
-    effective: EffectiveEnvironment, release: Release, name: str, promotion: Promotion | None
-) -> tuple[WaitingFor, ...]:
-    if promotion is not None or effective.spec.auto_promote:
-        return ()
-    command = f"lockflight -n {release.metadata.namespace} promote {release.metadata.name} --env {name}"
-    return (WaitingFor(who="delivery team", what=command),)
+def _is_automatic(inputs: GateInput, now: datetime) -> bool:
+    """The operator promotes no release behind a higher version, and none on a shorter path."""
+    s, effective = inputs.snapshot, inputs.effective
+    if not effective.spec.auto_promote or find_passage(s, effective.name) is not None:
+        return False
+    if any(find_passage(s, name) is None for name in expected_path(inputs, now).skipped):
+        return False
+    releases = tuple(s.releases_by_name.values())
+    return higher_version(inputs.release, effective.name, s.upstream_uids, s.other_promotions, releases) is None
+
+
+def _promotes(promotion: Promotion) -> WaitingFor:
+    spec = promotion.spec
+    command = promote_command(promotion.metadata.namespace, spec.release_ref.name, spec.environment_ref.name)
+    if spec.action is Action.ROLLBACK and spec.change_request_ref is not None:
+        command += f" --rollback --change {spec.change_request_ref.name}"
+    return WaitingFor(who="delivery team", what=command)
 
 
 def after_deployment(effective: EffectiveEnvironment) -> tuple[WaitingFor, ...]:

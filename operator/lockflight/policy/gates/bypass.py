@@ -144,6 +144,12 @@ def may_skip_order(s: Snapshot, now: datetime, evaluate_one: Judge) -> bool:
     return shortcut is not None and evaluate_one(reasons.ORDER, shortcut[0], now).open
 
 
+def may_skip_environment(rule: EmergencyTerms, environment: EffectiveEnvironment) -> bool:
+    """Return whether an emergency may skip an environment of that tier."""
+    lowest = rule.order_down_to
+    return Bypass.ORDER in rule.bypass and lowest is not None and environment.spec.tier.rank > lowest.rank
+
+
 @dataclass(frozen=True, slots=True)
 class _UpstreamProof:
     """Environments that the release passed, and the debts for those that are skipped."""
@@ -198,9 +204,11 @@ def _proof_of(inputs: GateInput, name: str, rule: EmergencyTerms, visited: froze
         missing = f"{inputs.release.metadata.name} is not signed off in {name} yet"
         return _UpstreamProof((name,), () if signed else (SkippedGate(Bypass.SIGN_OFFS, missing, name),))
     environment = inputs.snapshot.upstream.get(name)
-    if verdict.reason != reasons.UPSTREAM_NOT_PASSED or environment is None or Bypass.ORDER not in rule.bypass:
-        return None
-    if rule.order_down_to is None or environment.spec.tier.rank <= rule.order_down_to.rank:
+    if (
+        verdict.reason != reasons.UPSTREAM_NOT_PASSED
+        or environment is None
+        or not may_skip_environment(rule, environment)
+    ):
         return None
     proof = _proof_before(inputs, environment, rule, visited)
     return replace(proof, debts=(SkippedGate(Bypass.ORDER, verdict.message, name), *proof.debts)) if proof else None

@@ -21,12 +21,12 @@ from lockflight.policy.changes.emergency import count_without_ratifiers, is_emer
 from lockflight.policy.changes.hotfix import hotfix_approvals
 from lockflight.policy.changes.risk import change_base, effective_risk, running_base, target_risk, used_environments
 from lockflight.policy.changes.route import replacement_approvals
+from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.changes.strategies import advised_strategy, reversal_of
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types, normal_change_approvals
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.snapshot import GateInput, Snapshot, needs_release_and_environment
-from lockflight.policy.terms.commands import create_change_command
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.verdicts import Verdict, denied, not_applicable, passed, waiting
@@ -84,7 +84,7 @@ def _no_change(inputs: GateInput) -> Verdict:
     # Each cluster is judged alone, and without a plan, Helm's history may not have been read.
     is_known = not inputs.environment.clusters and isinstance(inputs.snapshot.plan, Plan)
     strategy = advised_strategy([reversal_of(inputs.snapshot)]) if is_known else None
-    command = create_change_command(stack, release, environment, strategy)
+    command = change_command(inputs.release, environment, strategy)
     requester = WaitingFor(who="requester", what=f"create a change for {release} in {environment}")
     return waiting(
         reasons.NO_MATCHING_CHANGE,

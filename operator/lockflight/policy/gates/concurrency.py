@@ -9,6 +9,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
 from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.route import Route, route_of
+from lockflight.policy.changes.route_advice import how_to_permit
 from lockflight.policy.changes.two_lines import protected_test
 from lockflight.policy.environments.pause import next_cluster_starts_at, watch_before_next_cluster
 from lockflight.policy.environments.queue import promotion_ahead
@@ -73,15 +74,16 @@ def _queued(s: Snapshot, now: datetime) -> Verdict | None:
     route = route_of(s, now)
     is_fix = route.kind in (RouteKind.EMERGENCY, RouteKind.HOTFIX) and s.enables(route.kind)
     if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=is_fix)) is not None:
-        cause = "it is scheduled earlier or is older"
+        cause = f"it is scheduled earlier or is older: wait, or lockflight -n {s.stack} abort {earlier.metadata.name}"
     elif (earlier := protected_test(s, route, now)) is not None:
-        cause = "it is still being tested here, and is due in production earlier"
+        # Aborting it would cost the candidate its test, often for a release that could not enter anyway.
+        step = how_to_permit(s, route, now) or f"wait for it, see lockflight -n {s.stack} why {earlier.metadata.name}"
+        cause = f"it is still being tested here, and is due in production earlier: {step}"
     else:
         return None
     return waiting(
         reasons.QUEUED_BEHIND_PROMOTION,
-        f"promotion {earlier.metadata.name} ({earlier.spec.release_ref.name}) goes first, because {cause}: wait, or "
-        f"lockflight -n {s.stack} abort {earlier.metadata.name}",
+        f"promotion {earlier.metadata.name} ({earlier.spec.release_ref.name}) goes first, because {cause}",
         now + RECHECK_INTERVAL,
     )
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from lockflight.api import reasons
-from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.promotion import WaitingFor
 from lockflight.policy.calendar.freezes import ActiveFreeze, InvalidFreeze, freeze_key
 from lockflight.policy.calendar.times import InvalidTime
@@ -83,6 +83,8 @@ def _frozen(
         *(f"then {occurrence} until {occurrence.local_time(occurrence.span.end)}" for occurrence in later_freezes),
         *map(describe, invalid),
     ]
+    if active and active[0].freeze not in versions_in_force(inputs.snapshot.freezes):
+        parts.append(f"a critical date cannot be lifted, see lockflight -n {inputs.snapshot.stack} calendar")
     return waiting(
         reasons.FREEZE_ACTIVE if active else reasons.FREEZE_INVALID,
         "; ".join(parts),

@@ -1,6 +1,7 @@
 """Gate Order: this release, with the same digest, was verified and signed off upstream."""
 
 from collections.abc import Collection
+from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -9,7 +10,9 @@ from lockflight.api.promotion import Outcome
 from lockflight.api.release import ReleaseType
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.way_back import way_back
+from lockflight.policy.gates.way_ahead import next_step_upstream
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import short_digest
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
@@ -54,11 +57,12 @@ def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
     has_passed_all = len(passed_names) == len(verdicts)
     if has_passed_all or (required.any_of_them and passed_names):
         return passed(f"{inputs.release.metadata.name} passed {', '.join(passed_names)}{skipped}", retry_at=until)
-    return _not_passed(
-        verdicts.values(),
-        route.note if inputs.release.spec.type is ReleaseType.HOTFIX else "",
-        one_is_enough=required.any_of_them,
-    )
+    # Gate ChangeControl says what the promotion's own emergency lacks.
+    is_under_emergency = inputs.snapshot.change is not None and is_emergency(inputs.snapshot.change)
+    note = route.note if inputs.release.spec.type is ReleaseType.HOTFIX and not is_under_emergency else ""
+    closed = _not_passed(verdicts.values(), note, one_is_enough=required.any_of_them)
+    step = next_step_upstream(inputs, now) if closed.reason == reasons.UPSTREAM_NOT_PASSED else None
+    return replace(closed, message=f"{closed.message}; {step}") if step else closed
 
 
 def _not_passed(verdicts: Collection[Verdict], note: str, *, one_is_enough: bool) -> Verdict:

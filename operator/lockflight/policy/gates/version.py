@@ -4,14 +4,20 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
-from lockflight.api.release import ReleaseType
+from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.changes.base_release import is_behind_production
 from lockflight.policy.changes.hotfix import contains_hotfix, hotfix_origin, wrong_base
 from lockflight.policy.changes.route import route_of
+from lockflight.policy.changes.route_advice import (
+    how_to_permit,
+    how_to_raise,
+    how_to_replace,
+    ways_past_a_higher_version,
+)
 from lockflight.policy.changes.two_lines import later_migrations, right_to_displace
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
-from lockflight.policy.terms.commands import create_release_command
+from lockflight.policy.terms.commands import create_release_command, promote_command
 from lockflight.policy.terms.plan import HelmStatus, short_digest, version_label
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.terms.versions import version_order
@@ -34,7 +40,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         if (verdict := _displaces(inputs, highest, now)) is not None:
             return verdict
         if highest in running:
-            return _downgrade(inputs, highest)
+            return _downgrade(inputs, highest, now)
         return _crosses_irreversible(inputs, highest, is_certain=irreversible[highest])
     if not running:
         return passed("Lockflight has not deployed this application here yet")
@@ -53,21 +59,20 @@ def _passed(inputs: GateInput, message: str, until: datetime | None = None) -> V
     return passed(f"{warning}; {message}", reasons.MIGRATION_IGNORED, until)
 
 
-def _downgrade(inputs: GateInput, highest: str) -> Verdict:
+def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
     s, release, environment = inputs.snapshot, inputs.release, inputs.effective.name
-    if any(each.verified_at is not None for each in TargetHistory.of(s).passages(release)):
-        advice = (
-            f"to go back, run lockflight -n {s.stack} promote {release.metadata.name} --env {environment} --rollback"
-        )
-    elif inputs.effective.spec.tier is Tier.PRODUCTION or is_behind_production(s, release):
-        advice = "create a release with a higher version"
-    elif not s.destinations:
-        advice = "create a release with a higher version, or have the platform team enable routes (docs/routes.md)"
-    else:
-        advice = (
-            "create a release with a higher version. To test a fix instead, first raise its change for production, "
-            "as a standard change, a replacement, or a hotfix that was built with --hotfix-of (docs/routes.md)"
-        )
+    history, own = TargetHistory.of(s), version_order(release.spec.version)
+    is_on_its_way = inputs.effective.spec.tier is not Tier.PRODUCTION and not is_behind_production(s, release)
+    ran_here = any(each.verified_at is not None for each in history.passages(release))
+    advice = "create a release with a higher version"
+    if ran_here and not any(version_order(each) > own for each in history.irreversible_versions()):
+        advice = f"to go back, run {promote_command(s.stack, release.metadata.name, environment)} --rollback"
+        if is_on_its_way and (step := how_to_raise(s, now) or how_to_replace(s, now)):
+            advice = f"{step}; only {advice}"
+    elif is_on_its_way and (ways := "; ".join(ways_past_a_higher_version(s, release, now))):
+        advice = ways if release.spec.based_on is not None else f"{ways}; otherwise, {advice}"
+    elif is_on_its_way and not s.destinations:
+        advice += ", or have the platform team enable routes (docs/routes.md)"
     return denied(
         reasons.DOWNGRADE,
         f"version {release.spec.version} is lower than {highest}, which runs in {environment}: {advice}",
@@ -104,7 +109,8 @@ def _displaces(inputs: GateInput, highest: str, now: datetime) -> Verdict | None
     else:
         return None
     message = f"only {who} may replace {highest}, the higher version that runs here: {request.problem}"
-    return waiting(reason, message, waiting_for=request.waiting_for)
+    step = how_to_permit(inputs.snapshot, route, now)
+    return waiting(reason, f"{message}; {step}" if step else message, waiting_for=request.waiting_for)
 
 
 def _wrong_base(inputs: GateInput) -> Verdict | None:
@@ -121,6 +127,15 @@ def _wrong_base(inputs: GateInput) -> Verdict | None:
         )
     problem = wrong_base(inputs.snapshot)
     return denied(reasons.BASE_NOT_RUNNING, problem) if problem is not None else None
+
+
+def describe_missing_hotfix(release: Release, hotfix: Release, environment: str) -> str:
+    """Return why an environment that runs the hotfix rejects the release, and what to do."""
+    name, command = hotfix.metadata.name, create_release_command(release.metadata.namespace, release.spec.application)
+    return (
+        f"{environment} runs hotfix {name}, which {release.metadata.name} does not include: merge it, then create a "
+        f"new version with {command} --includes {name}"
+    )
 
 
 def _missing_hotfix(inputs: GateInput) -> Verdict | None:
@@ -154,12 +169,6 @@ def _missing_hotfix(inputs: GateInput) -> Verdict | None:
             if hotfix is not None and not contains_hotfix(inputs.release, hotfix.metadata.name, releases)
         ]
         if missing:
-            name = missing[0].metadata.name
-            return denied(
-                reasons.HOTFIX_NOT_INCLUDED,
-                f"{inputs.effective.name} runs hotfix {name}, which {inputs.release.metadata.name} does not include: "
-                f"merge it, then create a new version with "
-                f"{create_release_command(inputs.snapshot.stack, inputs.release.spec.application)} "
-                f"--includes {name}",
-            )
+            message = describe_missing_hotfix(inputs.release, missing[0], inputs.effective.name)
+            return denied(reasons.HOTFIX_NOT_INCLUDED, message)
     return None

@@ -12,11 +12,14 @@ from lockflight.api.promotion import Action, Outcome, Phase, Promotion
 from lockflight.api.release import Passage, Release, ReleaseType
 from lockflight.policy.changes.automatic import higher_version, is_retried, was_deployed_to
 from lockflight.policy.changes.emergency import is_emergency
+from lockflight.policy.changes.expected_route import is_built_for_a_route
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.gates import source
 from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.promotion.obstacles import snapshot_ahead
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.commands import plan_command
+from lockflight.policy.terms.versions import version_order
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,10 +123,8 @@ def _refused(way: Way, name: str, now: datetime) -> DeadEnd | None:
     if (higher := higher_version(release, name, way.uids, succeeded, way.releases)) is not None:
         message = (
             f"version {release.spec.version} is lower than {higher.spec.version}, which was deployed to {name}, so it "
-            "is not promoted there automatically: create a release with a higher version"
+            f"is not promoted there automatically: {_advice_for_lower_version(way, higher)}"
         )
-        is_prerelease = release.spec.version.startswith(f"{higher.spec.version.partition('+')[0]}-")
-        message += " (a version with a hyphen comes before the one without it)" if is_prerelease else ""
         return DeadEnd(name, reasons.LOWER_VERSION, message)
     if (missing := missing_overlay(release, name)) is not None:
         return DeadEnd(name, missing.reason, missing.message)
@@ -139,12 +140,35 @@ def _refused(way: Way, name: str, now: datetime) -> DeadEnd | None:
     return None
 
 
+def _advice_for_lower_version(way: Way, higher: Release) -> str:
+    """Which environments a fix needs depends on calendars and approvals, which ``plan`` reads."""
+    release, another = way.release, "create a release with a higher version"
+    if release.spec.version.startswith(f"{higher.spec.version.partition('+')[0]}-"):
+        return f"{another} (a version with a hyphen comes before the one without it)"
+    in_use = (each for _, each in sorted(way.effective_environments.items()) if not each.spec.retired)
+    production = next((each for each in in_use if each.spec.tier is Tier.PRODUCTION), None)
+    if production is None or _runs_higher_version(way, production.name):
+        return another
+    steps = plan_command(way.stack, release.metadata.name, production.name)
+    if is_built_for_a_route(release) or release.status.route is not None:
+        return f"for the steps of its route, see {steps}"
+    return f"if it is a fix, see {steps}; otherwise, {another}" if production.spec.routes is not None else another
+
+
+def _runs_higher_version(way: Way, environment: str) -> bool:
+    spec = way.release.spec
+    target = way.environments[environment].target_of(spec.application)
+    return target is not None and version_order(target.version) > version_order(spec.version)
+
+
 def _not_automatic(way: Way, name: str, promote: str) -> DeadEnd | None:
     release, effective = way.release, way.effective_environments[name]
     if effective.problems:
         return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{name} is closed: {'; '.join(effective.problems)}", final=False)
     if not effective.spec.auto_promote:
-        return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{name} takes no release automatically: run {promote} --wait")
+        # The command would time out long before a train.
+        command = promote if effective.spec.calendar_ref is not None else f"{promote} --wait"
+        return DeadEnd(name, reasons.NOT_AUTOMATIC, f"{name} takes no release automatically: run {command}")
     if release.hold is not None:
         command = f"lockflight -n {way.stack} unhold {release.metadata.name}"
         message = f"it is on hold ({release.hold.reason}): run {command}"

@@ -32,6 +32,16 @@ def create_release_command(stack: str, application: str = "APPLICATION") -> str:
     return f"lockflight -n {stack} release create --application {application} --version VERSION --chart CHART"
 
 
+def promote_command(stack: str, release: str, environment: str) -> str:
+    """The command that promotes a release."""
+    return f"lockflight -n {stack} promote {release} --env {environment}"
+
+
+def plan_command(stack: str, release: str, environment: str) -> str:
+    """The command that shows all steps of a release to an environment."""
+    return f"lockflight -n {stack} plan {release} --env {environment}"
+
+
 def close_guard_command(address: str) -> str:
     """The command that ends break-glass access to a target namespace, which may be in another cluster."""
     command = f"lockflight guard close {namespace_in(address)}"

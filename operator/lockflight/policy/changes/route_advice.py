@@ -1,0 +1,106 @@
+"""What people have to run so that a release gets a route. Only routes that the rules would grant are offered."""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from lockflight.api.release import Release, ReleaseType
+from lockflight.api.routes import Replacement, RouteKind
+from lockflight.policy.changes.base_release import is_behind_production, running_in_production
+from lockflight.policy.changes.expected_route import destination_name, is_built_for_a_route, lacks_only_a_change
+from lockflight.policy.changes.replacement import current_train, replaced_by, why_it_cannot_replace
+from lockflight.policy.changes.route import Route, requested_route
+from lockflight.policy.snapshot import Destination, Snapshot
+from lockflight.policy.terms.commands import create_change_command, create_release_command
+from lockflight.policy.terms.versions import version_order
+
+
+def change_command(release: Release, environment: str, strategy: str | None = None) -> str:
+    """Return the command that raises the release's normal change. Without --hotfix, a hotfix would wait for a train."""
+    command = create_change_command(release.metadata.namespace, release.metadata.name, environment, strategy)
+    return f"{command} --hotfix DEFECT" if release.spec.type is ReleaseType.HOTFIX else command
+
+
+def how_to_raise(s: Snapshot, now: datetime) -> str | None:
+    """Return the first step for a Hotfix or Config release without a change."""
+    production = destination_name(s)
+    if s.release is None or production is None or not lacks_only_a_change(s, now):
+        return None
+    return f"first raise its change: {change_command(s.release, production)}"
+
+
+def how_to_permit(s: Snapshot, route: Route, now: datetime) -> str | None:
+    """Return the next step toward the route that the release is meant for; None if there is none."""
+    release, request = s.release, route.request
+    if release is None or request is None or not request.waiting_for:
+        return how_to_raise(s, now)
+    asking = (each for each in (*s.changes, *s.route_changes) if requested_route(each, release) is request.kind)
+    if (change := next(asking, None)) is None:
+        return None
+    meta = (s.bulk_change or change).metadata
+    return f"approvers run lockflight -n {meta.namespace} approve {meta.name} --role {request.waiting_for[0].who}"
+
+
+def how_to_replace(s: Snapshot, now: datetime) -> str | None:
+    """Return how a release that was built after a cut-off still gets on that train; None if it cannot."""
+    release = s.release
+    if release is None or s.route_changes or is_built_for_a_route(release):
+        return None
+    for destination in (each for each in s.destinations if each.routes.replacement_approvals):
+        if (place := _place_to_take(s, release, destination, now)) is None:
+            continue
+        command = change_command(release, destination.effective.name)
+        if s.change is not None and not s.bulk_change and destination.effective.name in s.change.spec.environments:
+            command = f"lockflight -n {s.stack} change edit {s.change.metadata.name}"
+        return (
+            f"if it fixes {place.release}, it can take that one's place on train {place.train}: "
+            f"{command} --replaces {place.release}"
+        )
+    return None
+
+
+def _place_to_take(s: Snapshot, release: Release, destination: Destination, now: datetime) -> Replacement | None:
+    """Of the lower versions on an earlier train, the candidate is the one that came furthest."""
+    own_train, own = current_train(release, destination.calendar, now), version_order(release.spec.version)
+    if own_train is None:
+        return None
+    earlier = [
+        (other, train.name)
+        for other in s.releases_by_name.values()
+        for train in other.status.trains
+        if train.calendar == own_train.calendar
+        and train.cut_off <= now < train.production_until < own_train.production_until
+        and version_order(other.spec.version) < own
+    ]
+    if not earlier:
+        return None
+    candidate, name = max(earlier, key=lambda each: _progress(each[0]))
+    place = Replacement(release=candidate.metadata.name, train=name)
+    successor = replaced_by(s, candidate)
+    is_taken = successor is not None and version_order(successor.spec.version) > own
+    if is_taken or is_behind_production(s, candidate):
+        return None
+    return None if why_it_cannot_replace(s, release, place, destination.calendar, now) else place
+
+
+def _progress(release: Release) -> tuple[int, object]:
+    return len(release.status.environments), version_order(release.spec.version)
+
+
+def ways_past_a_higher_version(s: Snapshot, release: Release, now: datetime) -> Iterator[str]:
+    """Yield what would let a release without a change into a test environment that runs a higher version."""
+    if step := how_to_raise(s, now) or how_to_replace(s, now):
+        yield step
+        return
+    base = next(running_in_production(s), None)
+    if base is not None and not is_built_for_a_route(release):
+        for each in s.destinations[:1]:
+            control = each.effective.spec.change_control
+            if RouteKind.STANDARD in each.routes.enabled and control is not None and control.standard is not None:
+                yield (
+                    f"if it fits a pattern, first raise its change: lockflight -n {s.stack} change new --release "
+                    f"{release.metadata.name} --env {each.effective.name} --standard PATTERN"
+                )
+        has_hotfix_rules = s.calendar is not None and s.calendar.spec.hotfix is not None
+        if s.enables(RouteKind.HOTFIX) or has_hotfix_rules:
+            command = create_release_command(s.stack, release.spec.application)
+            yield f"if it fixes what production runs, build it as a hotfix: {command} --hotfix-of {base.metadata.name}"

@@ -1,0 +1,104 @@
+"""The environments that a release really needs on its route, and the next step there. Never used to decide."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.change_records import Bypass
+from lockflight.api.promotion import Action
+from lockflight.policy.changes.expected_route import with_expected_route
+from lockflight.policy.changes.route_advice import how_to_raise
+from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
+from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.gates.bypass import may_skip_environment
+from lockflight.policy.snapshot import GateInput, Snapshot
+from lockflight.policy.terms.commands import plan_command, promote_command
+from lockflight.policy.terms.versions import version_order
+from lockflight.policy.upstream import UpstreamPath, check_environment, upstream_path
+
+
+def expected_path(inputs: GateInput, now: datetime) -> UpstreamPath:
+    """Return what must be passed directly before the environment, once the release's change is approved."""
+    s, terms = inputs.snapshot, _emergency_terms(inputs)
+    path = upstream_path(replace(inputs, snapshot=with_expected_route(s, now)), now)
+    if terms is None:
+        return path
+    names, skipped, remaining = list[str](), list(path.skipped), list(path.names)
+    while remaining:
+        name = remaining.pop(0)
+        environment = s.upstream.get(name)
+        if name in names or name in skipped:
+            continue
+        is_missing = check_environment(inputs, name).reason == reasons.UPSTREAM_NOT_PASSED
+        if is_missing and environment and environment.promotes_from and may_skip_environment(terms, environment):
+            skipped.append(name)
+            remaining += environment.promotes_from
+        else:
+            names.append(name)
+    return replace(path, names=tuple(names), skipped=tuple(skipped))
+
+
+def next_step_upstream(inputs: GateInput, now: datetime) -> str | None:
+    """Return what to do in the first environment that the release still needs; None if it needs none."""
+    terms = _emergency_terms(inputs)
+    if terms is not None and Bypass.SIGN_OFFS in terms.bypass:
+        inputs = replace(inputs, snapshot=replace(inputs.snapshot, sign_offs_owed=frozenset(inputs.snapshot.upstream)))
+    path = expected_path(inputs, now)
+    name = next(_missing(inputs, path, now, {inputs.effective.name}), None)
+    if name is None:
+        return None
+    step = _step_in(inputs, name, now)
+    if path.skipped:
+        return f"with an approved change, it may skip {', '.join(path.skipped)}, but needs {name}: {step}"
+    return step if name in path.names else f"it needs {name} before that: {step}"
+
+
+def _emergency_terms(inputs: GateInput) -> EmergencyTerms | None:
+    change = inputs.snapshot.change
+    return emergency_terms(inputs.effective.spec.change_control) if change and is_emergency(change) else None
+
+
+def _missing(inputs: GateInput, path: UpstreamPath, now: datetime, visited: set[str]) -> Iterator[str]:
+    """The environments that the release has yet to pass, the earliest first."""
+    verdicts = {name: check_environment(inputs, name) for name in path.names}
+    if path.any_of_them and any(each.open for each in verdicts.values()):
+        return
+    for name, verdict in verdicts.items():
+        if verdict.reason == reasons.UPSTREAM_NOT_PASSED and name not in visited:
+            visited.add(name)
+            there = _seen_from(inputs, name)
+            yield from _missing(there, expected_path(there, now), now, visited)
+            yield name
+
+
+def _seen_from(inputs: GateInput, name: str) -> GateInput:
+    """Enough of the input for a promotion to an upstream environment to tell its route and its path."""
+    s, effective = inputs.snapshot, inputs.snapshot.upstream[name]
+    calendar = s.calendar if effective.spec.calendar_ref is not None else None
+    there = replace(
+        s, effective=effective, calendar=calendar, changes=(), plan=None, other_clusters=(), sign_offs_owed=frozenset()
+    )
+    return replace(inputs, snapshot=there, effective=effective)
+
+
+def _step_in(inputs: GateInput, name: str, now: datetime) -> str:
+    s, release = inputs.snapshot, inputs.release.metadata.name
+    for each in s.upstream_promotions:
+        is_open = each.status.phase is None or not each.status.phase.final
+        if is_open and each.spec.environment_ref.name == name and each.spec.action is Action.DEPLOY:
+            return f"its promotion there is open, see lockflight -n {s.stack} why {each.metadata.name}"
+    if (step := how_to_raise(_seen_from(inputs, name).snapshot, now)) is not None:
+        return step
+    if not s.route_changes and _runs_higher_version(s, name, inputs.release.spec.version):
+        return f"a higher version runs there, so see {plan_command(s.stack, release, inputs.effective.name)}"
+    return f"run {promote_command(s.stack, release, name)}"
+
+
+def _runs_higher_version(s: Snapshot, environment: str, version: str) -> bool:
+    return any(
+        passage.name == environment and version_order(each.spec.version) > version_order(version)
+        for each in s.releases_by_name.values()
+        for passage in each.status.environments
+        if passage.running_since is not None
+    )
