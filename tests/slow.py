@@ -49,6 +49,8 @@ SLOW = (
     "tests/contract/test_tickets.py",
     "tests/ticket_systems/*",
     "tests/workflow/test_accepted_values.py",
+    "tests/workflow/histories/test_advice.py",
+    "tests/workflow/histories/test_year.py",
     "tests/workflow/test_auditcheck.py",
     "tests/workflow/test_between_clusters.py",
     "tests/workflow/test_bursts.py",
@@ -95,6 +97,9 @@ CORE = (
     "tests/ticket_systems/test_edits.py",
     "tests/ticket_systems/test_life.py",
     "tests/ticket_systems/test_real_cluster.py",
+    # The generated process works in ordinary use.
+    "tests/workflow/histories/test_advice.py",
+    "tests/workflow/histories/test_year.py",
     # Only these run some lines of gates, approvals, or the audit trail.
     "tests/unit/policy/test_change_life.py",
     "tests/workflow/test_bursts.py",
