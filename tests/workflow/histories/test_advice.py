@@ -1,6 +1,6 @@
 """Whoever only runs what the messages print gets a release into production, at the time that the forecast names."""
 
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -25,7 +25,7 @@ async def company(tmp_path):
 
 
 def in_berlin(time):
-    return datetime.fromisoformat(time).replace(tzinfo=ZoneInfo("Europe/Berlin"))
+    return datetime.fromisoformat(time).replace(tzinfo=ZoneInfo("Europe/Berlin")).astimezone(UTC)
 
 
 async def goes_live(company, reader, version, time):
