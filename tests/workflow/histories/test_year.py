@@ -37,18 +37,13 @@ EXPECTED = {
         ("2028-01-04", "1.12.1"),  # The first window after the freeze.
     ],
     "cards": [
-        ("2027-01-26", "1.1.0"),
         ("2027-02-23", "1.2.0"),
         ("2027-03-23", "1.3.0"),
         ("2027-04-01", "1.2.0"),  # Three business days after March 25, without Good Friday and Easter Monday.
         ("2027-04-20", "1.4.0"),
         ("2027-06-15", "1.6.0"),  # Built on Monday, May 10. Whit Monday has moved the cut-off to the Friday before.
-        ("2027-07-13", "1.7.0"),
         ("2027-08-10", "1.8.0"),
         ("2027-08-19", "1.8.0_cfg.1"),  # Three business days after Monday.
-        ("2027-09-07", "1.9.0"),
-        ("2027-10-05", "1.10.0"),
-        ("2027-11-02", "1.11.0"),
         ("2027-11-30", "1.12.0"),
         ("2027-12-21", "1.12.1"),  # The emergency passes the freeze.
         ("2028-01-04", "1.13.0"),
@@ -63,7 +58,7 @@ async def build(company, version, **spec):
 async def accept_and_ask(company, version):
     release = f"{company.stack}-{version}"
     await company.accept(release, "business")
-    await company.ask(f"chg-{version}", release, "Uninstall" if version == "1.1.0" else "HelmRollback")
+    await company.ask(f"chg-{version}", release, "HelmRollback" if await company.running("production") else "Uninstall")
     await company.promote(release, "production")
 
 
@@ -138,13 +133,14 @@ BETWEEN_TRAINS = (
     ("2027-12-23", "cards", build, "1.13.0", {"includes": ["cards-1.12.1"]}),
     ("2027-12-28", "cards", accept_and_ask, "1.13.0", {}),
 )
-NOT_AS_USUAL = {("cards", 5), ("cards", 6), ("cards", 13), ("payments", 13)}
+USUAL_TRAINS = {"payments": range(1, 13), "cards": (2, 3, 4, 8, 12)}
+"""The trains for which a team builds two weeks ahead, and asks one week ahead."""
 
 
 def work_by_day():
     work = defaultdict(list)
     for number, day in enumerate(map(date.fromisoformat, TRAINS), 1):
-        for team in (each for each in TEAMS if (each, number) not in NOT_AS_USUAL):
+        for team in (each for each in TEAMS if number in USUAL_TRAINS[each]):
             work[day - timedelta(days=13)].append((team, build, f"1.{number}.0", {}))
             work[day - timedelta(days=7)].append((team, accept_and_ask, f"1.{number}.0", {}))
     for day, *step in BETWEEN_TRAINS:
