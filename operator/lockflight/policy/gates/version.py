@@ -56,7 +56,7 @@ def _passed(inputs: GateInput, message: str, until: datetime | None = None) -> V
         f"{inputs.effective.name} has had {', '.join(migrated)}, which cannot be rolled back (reversible: false), so "
         f"{inputs.release.spec.version} is tested on data that production may not have"
     )
-    return passed(f"{warning}; {message}", reasons.MIGRATION_IGNORED, until)
+    return passed(warning, reasons.MIGRATION_IGNORED, until)
 
 
 def _downgrade(inputs: GateInput, highest: str, now: datetime) -> Verdict:
