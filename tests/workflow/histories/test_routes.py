@@ -79,6 +79,14 @@ async def test_a_team_cannot_enable_a_route_that_the_baseline_lacks(company):
     assert await company.gate(f"{release}-uat", "Cadence") == "TrainNotDue"
 
 
+async def test_a_team_that_only_asks_for_more_approvals_keeps_the_routes_of_the_baseline(company):
+    await company.edit("Environment", "production", routes={"replacementApprovals": [{"role": "cab", "count": 2}]})
+    await company.settle()
+    await company.approve_rules()
+    release = await patch_waits_for_its_window(company)
+    assert (await company.status("Release", release))["route"]["kind"] == "Standard"
+
+
 async def test_a_rollback_three_days_later_waits_for_its_lead_time_but_for_no_train(company):
     release = await company.tested("1.1.0")
     await company.until("2027-02-17")

@@ -238,7 +238,7 @@ def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules
         return base
     needs = base.replacement_approvals
     return RouteRules(
-        enabled=tuple(kind for kind in base.enabled if kind in own.enabled),
+        enabled=tuple(kind for kind in base.enabled if kind in own.enabled or not own.enabled),
         replacement_approvals=merge_role_counts([needs, own.replacement_approvals or ()]) if needs else None,
         test_before_approval=base.test_before_approval and own.test_before_approval is not False,
     )
