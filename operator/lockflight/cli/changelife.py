@@ -38,6 +38,7 @@ from lockflight.operations.decisions import Assessment, Decider, change_of
 from lockflight.operations.matters import REVIEW
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.changes.automatic import promotion_name
+from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance, open_debts
 from lockflight.policy.changes.story import story_of
 
 
@@ -121,6 +122,7 @@ def review(
         _show(change_request, zone_of_stack(app))
         for line in drift_lines(drift) if drift else ():
             output.line(f"to revert: {line}", 2)
+    _note_remaining_debts(change_request, accepts)
     if not confirm(app, f"Review {change} as {assessment.role}: {outcome}?", yes=yes):
         output.note(f"{change}: nothing was changed")
         return
@@ -128,6 +130,15 @@ def review(
     output.show_object(
         app, written, CHANGE_REQUEST.plural, f"reviewed as {assessment.role} by {decider.name}: {outcome}"
     )
+
+
+def _note_remaining_debts(change: ChangeRequest, accepts: Sequence[str]) -> None:
+    settled = {*accepts, *SETTLED_BY_REVIEW}
+    if options := acceptance(debt for debt in open_debts(change) if debt.gate not in settled):
+        output.note(
+            f"! {change.metadata.name} stays open until its skipped checks are made up for, and overdue ones block "
+            f"other changes. To accept them permanently instead, review it in a role that ratifies, with{options}"
+        )
 
 
 def _show(change: ChangeRequest, zone: ZoneInfo | None) -> None:

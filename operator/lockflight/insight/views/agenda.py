@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RiskLevel
+from lockflight.api.environment_rules import RATIFICATION, REVIEW
 from lockflight.api.kinds import Rule as Rule
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.documents.model import Document, Facts, clean, document, section, table
@@ -142,6 +143,8 @@ def why_to_review(change: ChangeRequest, now: datetime, zone: ZoneInfo, rules: I
         parts += filter(None, [running_now(change, rules)])
     if owes_ratification(change):
         parts.append("emergency change: ratify it")
+    if owed := dict.fromkeys(row.gate for row in open_debts(change) if row.gate not in (RATIFICATION, REVIEW)):
+        parts.append(f"owes {', '.join(owed)}")
     due = [row.due_by for row in open_debts(change) if row.due_by is not None]
     if due:
         first = min(due)

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator
 
 from lockflight.api.release import Release
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.plan import HelmStatus, short_digest
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
+from lockflight.policy.terms.versions import is_version, version_order
 
 
 def wrong_base(s: Snapshot) -> str | None:
@@ -83,3 +83,13 @@ def has_reached_production(s: Snapshot, release: Release) -> bool:
     """Return whether the release was ever verified in production."""
     passages = (each for each in release.status.environments if each.name in s.production_environments)
     return any(each.verified_at is not None for each in passages)
+
+
+def is_overtaken(release: Release, environment: str, revisions: Iterable[Revision]) -> bool:
+    """Return whether a target went on to a higher version without having had the release."""
+    own = version_order(release.spec.version)
+    labeled = [(each.status, (each.version or "").replace("_", "+")) for each in revisions]
+    known = [(status, version_order(version)) for status, version in labeled if is_version(version)]
+    has_passage = any(each.name == environment for each in release.status.environments)
+    was_there = has_passage or any(version == own for _, version in known)
+    return not was_there and any(status is HelmStatus.DEPLOYED and version > own for status, version in known)

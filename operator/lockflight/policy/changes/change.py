@@ -332,6 +332,19 @@ def with_impossible_rollback(
     )
 
 
+def with_overtaken_release(change: ChangeRequest, status: ChangeRequestStatus) -> ChangeRequestStatus:
+    """``status`` that asks the requester, and no approver, because production has left the release behind."""
+    is_undecided = change.spec.type is ChangeType.NORMAL and status.phase is ChangePhase.AUTHORIZE
+    if not is_undecided or change.spec.removes:
+        return status
+    meta = change.metadata
+    problem = (
+        f"{change.spec.release} can no longer be deployed, because a higher version runs in "
+        f"{', '.join(change.spec.environments)}: lockflight -n {meta.namespace} change cancel {meta.name} --reason WHY"
+    )
+    return _needs_edit(status, "spec.releaseRef", problem).with_fields(waits_for=problem[:512])
+
+
 def _needs_edit(status: ChangeRequestStatus, field: str, problem: str) -> ChangeRequestStatus:
     """An edit voids all approvals, so the requester is asked instead of the approvers."""
     statements = (*(status.missing_statements or ()), MissingStatement(field=field, message=problem[:MAX_MESSAGE]))

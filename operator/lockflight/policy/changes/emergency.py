@@ -171,7 +171,7 @@ APPROVER: Final = "an approver of the emergency itself"
 
 Key = tuple[str, str | None, str | None]
 
-_TIME_GATES: Final = frozenset({Bypass.CADENCE, Bypass.CHANGE_WINDOW})
+SETTLED_BY_REVIEW: Final = frozenset({Bypass.CADENCE, Bypass.CHANGE_WINDOW})
 """Gates about time. Nothing can make up for them later, so the review settles them."""
 _REVERTED: Final = frozenset({ReviewOutcome.BACKED_OUT, ReviewOutcome.FAILED})
 
@@ -365,7 +365,7 @@ def settle_debts(  # noqa: PLR0913
             return f"{describe_ticket(ticket)} in {ticket.system} is approved"
         if row.key in passed_gates:
             return passed_gates[row.key] or "the gate has passed since"
-        if row.gate in _TIME_GATES and review is not None:
+        if row.gate in SETTLED_BY_REVIEW and review is not None:
             return f"{_describe(review)}, which covers the missed time"
         accepted = _accepting_review(change, reviewed, row, roles, rule, persons)
         return f"accepted by {accepted.by} as {accepted.role}: {accepted.summary}" if accepted else None

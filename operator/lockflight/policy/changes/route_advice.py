@@ -11,7 +11,7 @@ from lockflight.policy.changes.replacement import current_train, replaced_by, wh
 from lockflight.policy.changes.route import Route, requested_route
 from lockflight.policy.snapshot import Destination, Snapshot
 from lockflight.policy.terms.commands import create_change_command, create_release_command
-from lockflight.policy.terms.versions import version_order
+from lockflight.policy.terms.versions import parse_version, version_order
 
 
 def change_command(release: Release, environment: str, strategy: str | None = None) -> str:
@@ -86,6 +86,27 @@ def _progress(release: Release) -> tuple[int, object]:
     return len(release.status.environments), version_order(release.spec.version)
 
 
+def how_to_go_as_standard(s: Snapshot) -> str | None:
+    """Return how a patch of what production runs does without a train; None for other releases, or with a change."""
+    release, base = s.release, next(running_in_production(s), None)
+    if release is None or base is None or s.changes or s.route_changes or is_built_for_a_route(release):
+        return None
+    own, running = parse_version(release.spec.version), parse_version(base.spec.version)
+    is_patch = (own.major, own.minor) == (running.major, running.minor) and own > running
+    if not is_patch or (command := _standard_command(s, release)) is None:
+        return None
+    return f"if it fits a pattern, it needs no train once its change is raised: {command}"
+
+
+def _standard_command(s: Snapshot, release: Release) -> str | None:
+    for each in s.destinations[:1]:
+        control = each.effective.spec.change_control
+        if RouteKind.STANDARD in each.routes.enabled and control is not None and control.standard is not None:
+            options = f"--release {release.metadata.name} --env {each.effective.name} --standard PATTERN"
+            return f"lockflight -n {s.stack} change new {options}"
+    return None
+
+
 def ways_past_a_higher_version(s: Snapshot, release: Release, now: datetime) -> Iterator[str]:
     """Yield what would let a release without a change into a test environment that runs a higher version."""
     if step := how_to_raise(s, now) or how_to_replace(s, now):
@@ -93,13 +114,8 @@ def ways_past_a_higher_version(s: Snapshot, release: Release, now: datetime) -> 
         return
     base = next(running_in_production(s), None)
     if base is not None and not is_built_for_a_route(release):
-        for each in s.destinations[:1]:
-            control = each.effective.spec.change_control
-            if RouteKind.STANDARD in each.routes.enabled and control is not None and control.standard is not None:
-                yield (
-                    f"if it fits a pattern, first raise its change: lockflight -n {s.stack} change new --release "
-                    f"{release.metadata.name} --env {each.effective.name} --standard PATTERN"
-                )
+        if command := _standard_command(s, release):
+            yield f"if it fits a pattern, first raise its change: {command}"
         has_hotfix_rules = s.calendar is not None and s.calendar.spec.hotfix is not None
         if s.enables(RouteKind.HOTFIX) or has_hotfix_rules:
             command = create_release_command(s.stack, release.spec.application)

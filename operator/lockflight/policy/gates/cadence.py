@@ -13,7 +13,7 @@ from lockflight.policy.calendar.times import InvalidTime, local_and_utc
 from lockflight.policy.calendar.trains import Trains, trains
 from lockflight.policy.changes.replacement import replaced_by, with_place
 from lockflight.policy.changes.route import Route, route_of
-from lockflight.policy.changes.route_advice import how_to_permit, how_to_replace
+from lockflight.policy.changes.route_advice import how_to_go_as_standard, how_to_permit, how_to_replace
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
@@ -109,6 +109,7 @@ def _train(inputs: GateInput, route: Route, assigned: TrainAssignment, schedule:
     step = how_to_permit(inputs.snapshot, route, now)
     if step is None and assigned.late_for is not None and not inputs.rollback:
         step = how_to_replace(inputs.snapshot, now)
+    step = step or how_to_go_as_standard(inputs.snapshot)
     message += f"; {step}" if step else ""
     return waiting(reasons.TRAIN_MISSED if row.missed else reasons.TRAIN_NOT_DUE, message, opens)
 

@@ -11,6 +11,7 @@ from lockflight.policy.approvals.required import merge_role_counts, required_rul
 from lockflight.policy.calendar.freezes import freeze_key
 from lockflight.policy.calendar.recurrence import Span
 from lockflight.policy.calendar.windows import FOREVER
+from lockflight.policy.changes.expected_route import with_expected_route
 from lockflight.policy.changes.override import (
     freezes_for_promotion,
     freezes_to_override,
@@ -35,6 +36,7 @@ _NO_OBSTACLES: Final = frozenset(
 
 def closed_after_approval(s: Snapshot, now: datetime) -> tuple[ClosedGate, ...]:
     """The gates that stay closed for the promotion once its emergency has the approvals of the environment."""
+    s = with_expected_route(s, now)
     return tuple(
         ClosedGate(
             environment=s.promotion.spec.environment_ref.name,

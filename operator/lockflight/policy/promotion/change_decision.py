@@ -20,6 +20,7 @@ from lockflight.policy.changes.change import (
     with_gates,
     with_impossible_rollback,
     with_impossible_schedule,
+    with_overtaken_release,
     with_train,
 )
 from lockflight.policy.changes.emergency import Ratification
@@ -74,6 +75,8 @@ class ChangeInputs:
     train: TrainWindow | None = None
     reversals: Sequence[Reversal] = ()
     """How it can be taken back in the targets that require a change, as far as Helm's history can be read."""
+    is_overtaken: bool = False
+    """Whether its release can be neither deployed nor rolled back to in any of its targets."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +120,8 @@ def decide_change(inputs: ChangeInputs, now: datetime) -> ChangeDecision:
         # This much is known without Helm's history.
         status = with_impossible_rollback(change, status, inputs.irreversible)
     status = with_train(change, with_impossible_schedule(change, status, inputs.calendars), inputs.train, now)
+    if inputs.is_overtaken:
+        status = with_overtaken_release(change, status)
     train_changes_at = status.train.approve_from or status.train.end if status.train else None
     times = (assessment.retry_at, authorized.retry_at, inputs.next_debt_check, train_changes_at)
     return ChangeDecision(

@@ -15,7 +15,7 @@ from lockflight.api.changerequest import (
     Schedule,
     Use,
 )
-from lockflight.api.common import ChangeType
+from lockflight.api.common import ChangeType, Tier
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.failures import MAX_REPLACED_FAILURES
@@ -29,6 +29,7 @@ from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
 from lockflight.policy.calendar.windows import Target
 from lockflight.policy.changes.back_out import first_rollback
+from lockflight.policy.changes.base_release import is_overtaken
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
 from lockflight.policy.changes.change import observed_approvals
 from lockflight.policy.changes.emergency import owes_ratification
@@ -113,6 +114,7 @@ async def gather_change(deps: Deps, change: ChangeRequest) -> ChangeInputs:
         change_systems=change_systems_of(deps, effective.values(), change),
         train=train,
         reversals=reversals_in(assessed),
+        is_overtaken=_is_overtaken_everywhere(assessed, effective),
     )
 
 
@@ -219,6 +221,18 @@ def reversals_in(assessed: Mapping[str, EnvironmentAssessment | PlanProblem]) ->
     """How the deployment can be taken back in each cluster of the environments that require a change."""
     known = (answer for answer in assessed.values() if isinstance(answer, EnvironmentAssessment))
     return tuple(each.reversal for answer in known for each in answer.by_cluster.values() or (answer,) if each.reversal)
+
+
+def _is_overtaken_everywhere(
+    assessed: Mapping[str, EnvironmentAssessment | PlanProblem], effective: Mapping[str, EffectiveEnvironment]
+) -> bool:
+    """Below production, a route may still let a lower version in."""
+    return bool(assessed) and all(
+        isinstance(answer, EnvironmentAssessment)
+        and effective[name].spec.tier is Tier.PRODUCTION
+        and all(is_overtaken(each.release, name, each.revisions) for each in answer.by_cluster.values() or (answer,))
+        for name, answer in assessed.items()
+    )
 
 
 def _with_last_known(
