@@ -67,6 +67,8 @@ OWN_READS = {
     ("process_sources.py", "(asset('charts/lockflight') / 'values.yaml').read_text"),
     ("ui.py", "webbrowser.open"),
     ("programs.py", "gzip.open"),
+    ("archives.py", "archive.open"),
+    ("archives.py", "tarfile.open"),
     ("chart.py", "tarfile.open"),
     ("build.py", "tarfile.open"),
     ("pack.py", "tarfile.open"),

@@ -11,7 +11,7 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.policy import upstream
-from lockflight.policy.changes import emergency, standard
+from lockflight.policy.changes import emergency, standard, strategies
 from lockflight.policy.environments import clusters, revisions, waves
 from lockflight.policy.gates import GATES, reviews, scans
 from lockflight.policy.plans import add_ons, plan
@@ -38,6 +38,7 @@ ALSO = {
     reasons.BINDING: (plan, add_ons, revisions, clusters, waves),
     reasons.PROVENANCE: (judgment,),
     reasons.CHANGE_CONTROL: (emergency,),
+    reasons.ROLLBACK_PLAN: (strategies,),
     reasons.STANDARD_PATTERN: (standard,),
 }
 """Modules in which reasons of a gate are found besides its own."""

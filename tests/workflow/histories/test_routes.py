@@ -94,6 +94,9 @@ async def test_a_rollback_three_days_later_waits_for_its_lead_time_but_for_no_tr
     await company.approved("chg-2", release, "HelmRollback")
     await company.until("2027-02-23")
     await company.until("2027-02-26")
+    await company.promote("payments-1.0.0", "production", name="downgrade")
+    await company.settle()
+    assert "--env production --rollback" in str((await company.status("Promotion", "downgrade"))["gates"])
     await company.ask("chg-3", "payments-1.0.0", "Manual")
     company.decide("ChangeRequest", "payments", "chg-3", "carl", "cora", "chris")
     change = {"name": "chg-3"}

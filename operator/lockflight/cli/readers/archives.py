@@ -83,7 +83,8 @@ def _zip_members(path: Path) -> Iterator[tuple[str, IO[bytes]]]:
 
 def _other_members(path: Path) -> Iterator[tuple[str, IO[bytes]]]:
     if (opener := _OPENERS.get(path.suffix.lower())) is None:
-        raise NotImplementedError(path.suffix)
+        msg = f"{path.suffix} cannot be unpacked"
+        raise ReportError(msg)
     with opener(path, "rb") as file:
         if not _ARCHIVE.search(path.name.lower()):
             yield path.stem.lower(), file

@@ -179,7 +179,7 @@ _BY_GATE = {
     reasons.CHANGE_CONTROL: _ANOTHER_CHANGE,
     reasons.TICKET: "the change has the link to its ticket: kubectl -n {stack} get lfchg -o wide",
     reasons.ROLLBACK_PLAN: f"add the rollback plan to the change: {_EDIT}",
-    reasons.STANDARD_PATTERN: f"it exceeds what the standard change allows; raise a normal change: {_RAISE}",
+    reasons.STANDARD_PATTERN: f"the standard change does not permit it; raise a normal change: {_RAISE}",
     reasons.RISK: f"add the risk assessment to the change: {_EDIT}",
     reasons.ADMISSION: "the platform team restores the original admission policies: helm upgrade of the operator's "
     "chart",

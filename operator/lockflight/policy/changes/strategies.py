@@ -37,22 +37,24 @@ class Reversal:
         """``undoing`` are the UIDs of the promotions that would be taken back."""
         return cls(way_back(history, undoing=undoing), not history.revisions, irreversible, removes)
 
-    def objection(self, strategy: Strategy) -> tuple[str, str] | None:
-        """The reason against a strategy, and a text that follows its name; None if it is possible."""
+    def objection(self, strategy: Strategy) -> Verdict | None:
+        """A verdict against a strategy, whose message follows its name; None if it is possible."""
         is_first = not any(self.way.revisions.values())
         match strategy:
             case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if self.irreversible:
                 cause = "a removal deletes Helm's history" if self.removes else "reversible: false"
-                return reasons.IRREVERSIBLE, f"which cannot roll back {', '.join(self.irreversible)} ({cause})"
+                return waiting(reasons.IRREVERSIBLE, f"which cannot roll back {', '.join(self.irreversible)} ({cause})")
             case Strategy.HELM_ROLLBACK if self.is_empty:
-                return reasons.FIRST_DEPLOYMENT, "but nothing runs here yet"
+                return waiting(reasons.FIRST_DEPLOYMENT, "but nothing runs here yet")
             case Strategy.HELM_ROLLBACK if is_first:
-                return reasons.NO_ROLLBACK_TARGET, "but Helm's history has no revision that was verified here"
+                return waiting(reasons.NO_ROLLBACK_TARGET, "but Helm's history has no revision that was verified here")
             case Strategy.HELM_ROLLBACK if self.way.obstacle is not None:
-                reason = reasons.IRREVERSIBLE if self.way.irreversible else reasons.NO_ROLLBACK_TARGET
-                return reason, f"which would return to what was last verified here, but {self.way.obstacle}"
+                return waiting(
+                    reasons.IRREVERSIBLE if self.way.irreversible else reasons.NO_ROLLBACK_TARGET,
+                    f"which would return to what was last verified here, but {self.way.obstacle}",
+                )
             case Strategy.UNINSTALL if not is_first:
-                return reasons.NOT_FIRST_DEPLOYMENT, "which would remove the release that runs here"
+                return waiting(reasons.NOT_FIRST_DEPLOYMENT, "which would remove the release that runs here")
             case _:
                 return None
 
@@ -81,5 +83,5 @@ def refuse_strategy(
     objection = target.objection(strategy)
     if objection is None:
         return None
-    reason, text = objection
-    return waiting(reason, f"{field} has strategy {strategy}, {text}: {_ADVICE[advised_strategy([target, *others])]}")
+    advice = _ADVICE[advised_strategy([target, *others])]
+    return waiting(objection.reason, f"{field} has strategy {strategy}, {objection.message}: {advice}")

@@ -100,17 +100,17 @@ def _displaces(inputs: GateInput, highest: str, now: datetime) -> Verdict | None
     route = route_of(inputs.snapshot, now)
     if (right := right_to_displace(inputs.snapshot, route, now)) is not None:
         return _passed(inputs, f"it may replace {highest}, which runs here, because {right}", route.until)
-    if (request := route.request) is None:
+    request, is_hotfix = route.request, inputs.release.spec.type is ReleaseType.HOTFIX
+    if request is None or not (is_hotfix or inputs.snapshot.destinations):
         return None
-    if inputs.release.spec.type is ReleaseType.HOTFIX:
-        reason, who = reasons.NOT_A_HOTFIX, "a confirmed hotfix"
-    elif inputs.snapshot.destinations:
-        reason, who = reasons.ROUTE_NOT_PERMITTED, "a release with an approved route"
-    else:
-        return None
+    who = "a confirmed hotfix" if is_hotfix else "a release with an approved route"
     message = f"only {who} may replace {highest}, the higher version that runs here: {request.problem}"
     step = how_to_permit(inputs.snapshot, route, now)
-    return waiting(reason, f"{message}; {step}" if step else message, waiting_for=request.waiting_for)
+    return waiting(
+        reasons.NOT_A_HOTFIX if is_hotfix else reasons.ROUTE_NOT_PERMITTED,
+        f"{message}; {step}" if step else message,
+        waiting_for=request.waiting_for,
+    )
 
 
 def _wrong_base(inputs: GateInput) -> Verdict | None:
