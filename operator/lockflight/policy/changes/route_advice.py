@@ -102,8 +102,8 @@ def _standard_command(s: Snapshot, release: Release) -> str | None:
     for each in s.destinations[:1]:
         control = each.effective.spec.change_control
         if RouteKind.STANDARD in each.routes.enabled and control is not None and control.standard is not None:
-            options = f"--release {release.metadata.name} --env {each.effective.name} --standard PATTERN"
-            return f"lockflight -n {s.stack} change new {options}"
+            name, environment = release.metadata.name, each.effective.name
+            return f"lockflight -n {s.stack} change new --release {name} --env {environment} --standard PATTERN"
     return None
 
 
