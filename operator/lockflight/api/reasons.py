@@ -127,6 +127,7 @@ RULES_REJECTED = "RulesRejected"
 RETIRED = "Retired"
 
 NO_UPSTREAM = "NoUpstream"
+ALREADY_RUNNING = "AlreadyRunning"
 RELEASE_NOT_READY = "ReleaseNotReady"
 UPSTREAM_MISSING = "UpstreamMissing"
 UPSTREAM_IS_LOCAL = "UpstreamIsLocal"

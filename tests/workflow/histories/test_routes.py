@@ -29,11 +29,11 @@ async def patch_waits_for_its_window(company):
     return release
 
 
-async def approved_emergency(company, release):
-    await company.emergency("inc", release, "HelmRollback")
+async def approved_emergency(company, release, name="inc"):
+    await company.emergency(name, release, "HelmRollback")
     await company.promote(release, "production")
     await company.settle()
-    await company.approve("inc", "erin", role="ecab")
+    await company.approve(name, "erin", role="ecab")
     await company.advance(minutes=5)
 
 
@@ -194,3 +194,17 @@ async def test_a_backed_out_hotfix_owes_no_merge(company):
     await company.until("2027-02-10")
     conditions = {each["type"]: each["reason"] for each in (await company.status("Release", fix))["conditions"]}
     assert conditions["BackMerged"] == "HotfixBackedOut"
+
+
+async def test_new_values_for_an_emergency_settle_no_debt_of_the_one_before(company):
+    await approved_emergency(company, await company.build("payments", "1.0.1"))
+    second = await company.build("payments", "1.0.2")
+    await approved_emergency(company, second, "inc-2")
+    await company.sign_off(f"{second}-system-test", "quinn", "qa")
+    await company.ask("values", second, "HelmRollback")
+    company.decide("ChangeRequest", "payments", "values", "carl", "cora", "chris")
+    await company.promote(second, "production", name="again")
+    await company.until("2027-02-04", 12)
+    assert await company.phase("again") == "Succeeded"
+    debts = (await company.status("ChangeRequest", "inc"))["debts"]
+    assert [debt.get("settledBy") for debt in debts if debt["gate"] == "Order"] == [None]

@@ -429,9 +429,8 @@ def passed_since(row: Debt, newer: Promotion | None) -> str | None:
         return None
     if gate == Bypass.METRICS:
         return f"replaced by {newer.spec.release_ref.name}, which was measured" if _was_measured(newer) else None
-    if not any(
-        g.name == gate and g.outcome is Outcome.PASSED and g.reason != reasons.BYPASSED for g in newer.status.gates
-    ):
+    earned = (each for each in newer.status.gates if each.reason not in (reasons.BYPASSED, reasons.ALREADY_RUNNING))
+    if not any(each.name == gate and each.outcome is Outcome.PASSED for each in earned):
         return None
     return f"replaced by {newer.spec.release_ref.name}, which passed {gate}"
 

@@ -40,12 +40,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
     required = upstream_path(inputs, now)
     route = route_of(inputs.snapshot, now)
-    shortcut, skipped = route.shorter_path, ""
-    if required.skipped:
-        cause = f"as a hotfix: {route.authority}" if shortcut is not None else "because it already runs here"
-        skipped = f"; skipped {', '.join(required.skipped)} {cause}"
+    shortcut = route.shorter_path
+    skipped = f"; skipped {', '.join(required.skipped)} as a hotfix: {route.authority}" if required.skipped else ""
+    skips_because_it_runs = required.is_proven_here and bool(required.skipped)
     until = route.until if shortcut is not None else None
-    if not required.names:
+    if not required.names and not skips_because_it_runs:
         return passed(f"{inputs.effective.name} has no upstream environment{skipped}", reasons.NO_UPSTREAM, until)
     if inputs.release.spec.type is not ReleaseType.HOTFIX or required.is_proven_here:
         verdicts = {upstream: check_environment(inputs, upstream) for upstream in required.names}
@@ -55,6 +54,9 @@ def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:
         verdicts = {upstream: check_whole_path(inputs, upstream, exempt_tiers) for upstream in required.names}
     passed_names = [upstream for upstream, verdict in verdicts.items() if verdict.open]
     has_passed_all = len(passed_names) == len(verdicts)
+    if has_passed_all and skips_because_it_runs:
+        message = f"{inputs.release.metadata.name} already runs here, so it need not pass {', '.join(required.skipped)}"
+        return passed(message, reasons.ALREADY_RUNNING)
     if has_passed_all or (required.any_of_them and passed_names):
         return passed(f"{inputs.release.metadata.name} passed {', '.join(passed_names)}{skipped}", retry_at=until)
     # Gate ChangeControl says what the promotion's own emergency lacks.
