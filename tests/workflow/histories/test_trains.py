@@ -233,3 +233,19 @@ async def test_nobody_is_asked_for_an_impossible_rollback(
     await approve(company)
     await company.until("2027-02-23")
     assert await company.running("production") == NEW
+
+
+async def test_new_values_take_no_train_while_they_are_not_verified(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    verification = [{"name": "smoke", "external": {"role": "smoke"}}]
+    await company.edit("Environment", "production", values={"replicas": 3}, exit={"verification": verification})
+    await company.settle()
+    await company.approve_rules()
+    await company.ask("chg-2", "payments-1.0.0", "HelmRollback")
+    await approve(company)
+    await company.promote("payments-1.0.0", "production", name="again", changeRequestRef={"name": "chg-2"})
+    await company.until("2027-02-04", 11)
+    await company.restart()
+    await company.settle()
+    assert await company.phase("again") == "AwaitingVerification"
+    assert (await change_of(company)).status.train is None

@@ -157,6 +157,9 @@ def _takes_train(
     if asks_for_values and without_config(release.spec.version) in {without_config(each.version) for each in running}:
         return False
     goes_back = any(version_order(each.version) > version_order(release.spec.version) for each in running)
-    verified = [each for each in running if each.digest == release.status.digest and each.verified_at is not None]
+    # Its target is not verified while new values are being checked, or after they have failed.
+    uid = environment.metadata.uid
+    has_passed = any(each.signed and each.environment_uid == uid for each in release.status.environments)
+    verified = [each for each in running if each.digest == release.status.digest and (has_passed or each.verified_at)]
     has_only_new_values = len(verified) >= max(1, len(environment.clusters))
     return not goes_back and not has_only_new_values
