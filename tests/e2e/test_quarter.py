@@ -164,7 +164,7 @@ def bank(current_operator: CurrentOperator, tmp_path_factory: pytest.TempPathFac
 
 def approve_rules(bank: Bank) -> None:
     """The board approves everything that its agenda lists."""
-    listed = eventually(lambda: len(found := bank.data("carl", "cab", "agenda")["rules"]) == 6 and found, "all rules")
+    listed = eventually(lambda: len(found := bank.data("carl", "cab", "agenda")["rules"]) == 7 and found, "all rules")
     for person in BOARD:
         for rule in listed:
             name = f"{rule['kind']}/{rule['name']}"

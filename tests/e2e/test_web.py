@@ -181,7 +181,7 @@ def test_a_release_reaches_production_through_the_web_pages(stack: Stack, log_in
     vera = log_in("vera")
     vera.get_by_role("link", name="Audit").click()
     vera.get_by_role("link", name=change, exact=True).first.click()
-    vera.get_by_text("alice (cab), bob (cab)").wait_for()
+    vera.get_by_role("heading", name="Approved by alice (cab), bob (cab)").wait_for()
 
 
 def test_a_developer_follows_a_release_in_lockflight_ui(cluster: ClusterLike, stack: Stack, chromium: Browser) -> None:

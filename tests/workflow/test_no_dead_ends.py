@@ -238,7 +238,9 @@ async def test_a_standard_change_beyond_its_pattern_waits_with_a_warning(fake):
 async def test_a_pipeline_may_be_faster_than_the_approval_of_its_pattern(fake):
     await catalog.stack(fake)
     await fake.release("1.0.1")
-    await fake.edit("StandardChange", "patch", title="Edited")
+    spec = (await fake.raw("StandardChange", "patch"))["spec"]
+    fake.cluster.delete("StandardChange", "payments", "patch")
+    await fake.create("StandardChange", "patch", spec)
     await fake.settle()
     new = "change new --env production --standard patch --release payments-1.0.1"
     assert "! nothing starts under this change in production for now" in await warned(fake, new)
