@@ -46,6 +46,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/changes.md",
         "docs/calendar.md",
         "docs/way-back.md",
+        "docs/routes.md",
         "docs/emergencies.md",
         "docs/drift.md",
         "docs/applying.md",
@@ -102,6 +103,8 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
     ),
     "Reference": (
         "docs/cli.md",
+        "docs/kubeconfig.md",
+        "docs/process-files.md",
         "docs/former-names.md",
         "docs/threat-model.md",
         "docs/bad-input.md",
