@@ -172,7 +172,8 @@ def test_a_critical_date_has_a_name_and_selects_tiers() -> None:
     found = verdict(reasons.FREEZE, world(calendar=closing()), now)
     assert found.message == (
         "freeze payments/year-end (critical date 2026-12-31 of calendar four-weekly) "
-        "until 2027-01-06 00:00 CET (2027-01-05 23:00Z)"
+        "until 2027-01-06 00:00 CET (2027-01-05 23:00Z); "
+        "a critical date cannot be lifted, see lockflight -n payments calendar"
     )
     uat = environment("uat", "UAT", exit={"signOffs": [{"role": "business"}]})
     assert verdict(reasons.FREEZE, world(environment=uat, calendar=closing()), now).open
