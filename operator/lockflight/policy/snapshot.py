@@ -317,6 +317,17 @@ class Snapshot:
     """Only in forecasts: the change that asks for a route gets its approvals."""
 
     @property
+    def assumptions(self) -> frozenset[str]:
+        """The fields that are assumed instead of read, in any cluster. Nothing may start on such a snapshot."""
+        assumed = {
+            name for name in ("assumes_healthy_soak", "assumes_route", "trusts_last_reading") if getattr(self, name)
+        }
+        if type(self.rights) is not Rights:
+            # Each subclass answers questions that the API server was not asked.
+            assumed.add("rights")
+        return frozenset(assumed).union(*(each.assumptions for each in self.other_clusters))
+
+    @property
     def route_changes(self) -> tuple[ChangeRequest, ...]:
         """The open changes of the stack that ask for a route for this release, for any environment."""
         return self.hotfix_changes

@@ -14,6 +14,7 @@ from lockflight.api.common import RoleCount, find
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion, SignOff
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.environments.fates import Fate, Fates, State
+from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.verdicts import NamedVerdict
 
 
@@ -43,6 +44,7 @@ class Headline:
     tone: Tone
 
 
+_SHOWN_FIRST: Final = gates_where(lambda gate: gate.is_shown_first)
 _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
     Tone.UNREACHABLE: {
         reasons.CLUSTER_NOT_READY: "Cluster unreachable",
@@ -387,7 +389,7 @@ def closed_gates(promotion: Promotion) -> list[GateStatus]:
             gate.outcome is Outcome.DENIED,
             tone is Tone.UNREACHABLE,
             tone in (Tone.HELD, Tone.FROZEN),
-            gate.name in (reasons.BINDING, reasons.RULES, reasons.ORDER) and gate.reason not in _CONSEQUENCES,
+            gate.name in _SHOWN_FIRST and gate.reason not in _CONSEQUENCES,
             tone is not Tone.TIME and gate.reason != reasons.APPROVALS_MISSING,
             # An edit of the change voids its approvals, so they come after everything else that people have to do.
             gate.reason == reasons.APPROVALS_MISSING,

@@ -26,6 +26,7 @@ from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
+from lockflight.policy.terms.gate_traits import for_each_gate
 
 _RAISE = "{create_change}"
 _ANOTHER_CHANGE = f"this change can no longer open the gate; raise a new one: {_RAISE}"
@@ -159,41 +160,43 @@ _BY_REASON = {
     reasons.WINDOW_INVALID: "the platform team corrects the calendar: kubectl get lfcal -A",
 }
 
-_BY_GATE = {
-    reasons.BINDING: f"correct what the message names; if that is the chart or its values, {_ANOTHER_VERSION}",
-    reasons.RULES: "the platform team corrects the environment: kubectl -n {stack} describe lfenv {environment}",
-    reasons.ORDER: "promote it upstream first, including sign-offs: lockflight -n {stack} board",
-    reasons.SOAK: "wait: it has to run upstream without interruption for the required time",
-    reasons.SOURCE: f"merge and tag it, then {_ANOTHER_VERSION} --from-git",
-    reasons.ARTIFACTS: f"use the images that passed upstream, by digest; otherwise {_ANOTHER_VERSION}",
-    reasons.PROVENANCE: "CI signs what the message names, and the promotion continues by itself",
-    reasons.EVIDENCE: "somebody with permission attests it: lockflight -n {stack} attest {release} --type TYPE "
-    f"--junit FILE; or {_ANOTHER_VERSION} --evidence TYPE=Passed",
-    reasons.HOLD: "ask who put it on hold, then: lockflight -n {stack} unhold {release}",
-    reasons.VERSION: f"do what the message says, or {_ANOTHER_VERSION}",
-    reasons.REQUIRES: "promote a compatible version of the other application: lockflight -n {stack} board; or "
-    f"{_ANOTHER_VERSION} --requires APPLICATION=RANGE",
-    reasons.CADENCE: "wait: it continues automatically with its train; see lockflight -n {stack} calendar",
-    reasons.FREEZE: "wait until it ends, or have it lifted: {lift}",
-    reasons.CHANGE_WINDOW: _ANOTHER_CHANGE,
-    reasons.CHANGE_CONTROL: _ANOTHER_CHANGE,
-    reasons.TICKET: "the change has the link to its ticket: kubectl -n {stack} get lfchg -o wide",
-    reasons.ROLLBACK_PLAN: f"add the rollback plan to the change: {_EDIT}",
-    reasons.STANDARD_PATTERN: f"the standard change does not permit it; raise a normal change: {_RAISE}",
-    reasons.RISK: f"add the risk assessment to the change: {_EDIT}",
-    reasons.ADMISSION: "the platform team restores the original admission policies: helm upgrade of the operator's "
-    "chart",
-    reasons.DATA_POLICY: "bring masked or synthetic data there, or correct the label that the message names; what a "
-    f"component declares is fixed: {_ANOTHER_VERSION}",
-    reasons.ACCESS_LADDER: "see who has which access, and by which binding: lockflight -n {stack} env access "
-    "{environment}; the platform team removes the excess permissions",
-    reasons.REVIEW_DEBT: "complete the overdue reviews and approvals listed by kubectl -n {stack} get lfchg: "
-    "{review}, or lockflight -n {stack} approve CHANGE --role ROLE",
-    reasons.DRIFT: "see the drift: lockflight -n {stack} drift show --env {environment}; then revert it: "
-    "lockflight -n {stack} drift revert --env {environment}; or accept it in a change: "
-    "lockflight -n {stack} drift accept --env {environment} --change {change}",
-    reasons.CONCURRENCY: "wait: another promotion is running there; lockflight -n {stack} board shows which",
-}
+_BY_GATE = for_each_gate(
+    {
+        reasons.BINDING: f"correct what the message names; if that is the chart or its values, {_ANOTHER_VERSION}",
+        reasons.RULES: "the platform team corrects the environment: kubectl -n {stack} describe lfenv {environment}",
+        reasons.ORDER: "promote it upstream first, including sign-offs: lockflight -n {stack} board",
+        reasons.SOAK: "wait: it has to run upstream without interruption for the required time",
+        reasons.SOURCE: f"merge and tag it, then {_ANOTHER_VERSION} --from-git",
+        reasons.ARTIFACTS: f"use the images that passed upstream, by digest; otherwise {_ANOTHER_VERSION}",
+        reasons.PROVENANCE: "CI signs what the message names, and the promotion continues by itself",
+        reasons.EVIDENCE: "somebody with permission attests it: lockflight -n {stack} attest {release} --type TYPE "
+        f"--junit FILE; or {_ANOTHER_VERSION} --evidence TYPE=Passed",
+        reasons.HOLD: "ask who put it on hold, then: lockflight -n {stack} unhold {release}",
+        reasons.VERSION: f"do what the message says, or {_ANOTHER_VERSION}",
+        reasons.REQUIRES: "promote a compatible version of the other application: lockflight -n {stack} board; or "
+        f"{_ANOTHER_VERSION} --requires APPLICATION=RANGE",
+        reasons.CADENCE: "wait: it continues automatically with its train; see lockflight -n {stack} calendar",
+        reasons.FREEZE: "wait until it ends, or have it lifted: {lift}",
+        reasons.CHANGE_WINDOW: _ANOTHER_CHANGE,
+        reasons.CHANGE_CONTROL: _ANOTHER_CHANGE,
+        reasons.TICKET: "the change has the link to its ticket: kubectl -n {stack} get lfchg -o wide",
+        reasons.STANDARD_PATTERN: f"the standard change does not permit it; raise a normal change: {_RAISE}",
+        reasons.RISK: f"add the risk assessment to the change: {_EDIT}",
+        reasons.ROLLBACK_PLAN: f"add the rollback plan to the change: {_EDIT}",
+        reasons.REVIEW_DEBT: "complete the overdue reviews and approvals listed by kubectl -n {stack} get lfchg: "
+        "{review}, or lockflight -n {stack} approve CHANGE --role ROLE",
+        reasons.DATA_POLICY: "bring masked or synthetic data there, or correct the label that the message names; what "
+        f"a component declares is fixed: {_ANOTHER_VERSION}",
+        reasons.ACCESS_LADDER: "see who has which access, and by which binding: lockflight -n {stack} env access "
+        "{environment}; the platform team removes the excess permissions",
+        reasons.CONCURRENCY: "wait: another promotion is running there; lockflight -n {stack} board shows which",
+        reasons.DRIFT: "see the drift: lockflight -n {stack} drift show --env {environment}; then revert it: "
+        "lockflight -n {stack} drift revert --env {environment}; or accept it in a change: "
+        "lockflight -n {stack} drift accept --env {environment} --change {change}",
+        reasons.ADMISSION: "the platform team restores the original admission policies: helm upgrade of the operator's "
+        "chart",
+    }
+)
 
 
 _OTHER_GATE: Final = "see gate "

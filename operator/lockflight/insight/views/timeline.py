@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Final, Literal
+from typing import Literal
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
@@ -16,14 +16,8 @@ from lockflight.insight.views.pipeline import Pipeline
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.environments.fates import Fate, State
 from lockflight.policy.forecast.path import PathStage, forecast_path
+from lockflight.policy.terms.gate_traits import TRAITS
 from lockflight.policy.terms.verdicts import NamedVerdict
-
-_DELAYS: Final = {
-    reasons.SOAK: "soak time",
-    reasons.CADENCE: "train",
-    reasons.FREEZE: "freeze",
-    reasons.CHANGE_WINDOW: "change window",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -262,7 +256,7 @@ def _not_coming(pipeline: Pipeline, stage: PathStage | None) -> Headline:
 
 def _conditions(stage: PathStage) -> str:
     """What the forecast waits for, and who has to act."""
-    delays = _unique(_DELAYS.get(delay.gate, f"gate {delay.gate}") for delay in stage.delays)
+    delays = _unique(TRAITS[delay.gate].delay or f"gate {delay.gate}" for delay in stage.delays)
     people = _unique(filter(None, (who_acts(each.who) for each in stage.people)))
     return " ".join(
         f"{label} {', '.join(names)}." for label, names in (("Waits for:", delays), ("To act:", people)) if names

@@ -13,13 +13,8 @@ from lockflight.insight.views.headline import BY_REASON, day_or_time, headline, 
 from lockflight.insight.views.train import Passenger, Standing, decisive_delay
 from lockflight.insight.views.train_tasks import Task
 from lockflight.policy.forecast.path import PathStage, ReleasePath
+from lockflight.policy.terms.gate_traits import TRAITS
 from lockflight.policy.terms.verdicts import NamedVerdict
-
-_DELAYS = {
-    reasons.FREEZE: "Frozen until {time}",
-    reasons.SOAK: "Would soak until {time}",
-    reasons.CHANGE_WINDOW: "Its change cannot start before {time}",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +51,7 @@ def _obstacle(path: ReleasePath, train: TrainStatus, now: datetime, zone: tzinfo
         if stage.blocked is not None:
             return Cause(f"{_closed(stage.blocked)} in {stage.environment}", stage.promotion)
     delay = decisive_delay(path, train)
-    text = _DELAYS.get(delay.gate, "") if delay else ""
+    text = TRAITS[delay.gate].misses_train if delay else None
     if delay is None or not text:
         return Cause("Cannot start before the train's time ends", path.stages[-1].promotion)
     return Cause(text.format(time=day_or_time(delay.until, now, zone)), path.stages[-1].promotion)

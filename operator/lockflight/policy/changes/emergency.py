@@ -31,6 +31,7 @@ from lockflight.policy.environments.settings import (
 from lockflight.policy.environments.urgency import is_emergency as is_emergency
 from lockflight.policy.environments.urgency import may_skip_metrics as may_skip_metrics
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.gate_traits import Settlement, debts_settled_by
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights, Rights
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, format_utc, passed, waiting
@@ -171,7 +172,7 @@ APPROVER: Final = "an approver of the emergency itself"
 
 Key = tuple[str, str | None, str | None]
 
-SETTLED_BY_REVIEW: Final = frozenset({Bypass.CADENCE, Bypass.CHANGE_WINDOW})
+SETTLED_BY_REVIEW: Final = debts_settled_by(Settlement.REVIEW)
 """Gates about time. Nothing can make up for them later, so the review settles them."""
 _REVERTED: Final = frozenset({ReviewOutcome.BACKED_OUT, ReviewOutcome.FAILED})
 

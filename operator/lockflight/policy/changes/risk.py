@@ -6,7 +6,6 @@ from datetime import datetime
 from itertools import islice
 from typing import Any, Final
 
-from lockflight.api import reasons
 from lockflight.api.change_records import Activity
 from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest, ChangeRequestStatus, DeclaredRisk
 from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_duration
@@ -33,6 +32,7 @@ from lockflight.policy.snapshot import (
 )
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.former_digests import VERSION_1
+from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Plan, PlanProblem, Revision
 from lockflight.policy.terms.verdicts import Verdict
 
@@ -317,15 +317,7 @@ def used_environments(change: ChangeRequest) -> frozenset[str]:
 # Activities: changes without a release
 
 
-ACTIVITY_GATES: Final = (
-    reasons.RULES,
-    reasons.HOLD,
-    reasons.CADENCE,
-    reasons.FREEZE,
-    reasons.CHANGE_WINDOW,
-    reasons.TICKET,
-    reasons.REVIEW_DEBT,
-)
+ACTIVITY_GATES: Final = gates_where(lambda gate: gate.guards_activities)
 """The gates that apply to activities."""
 
 _SUMMARY: Final = 2048

@@ -14,12 +14,14 @@ from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.internal_errors import internal_error_of
 from lockflight.policy.terms.plan import HelmStatus, Plan, short_digest
 from lockflight.policy.terms.versions import version_order
 
 _OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
-_TIME_GATES: Final = (reasons.CONCURRENCY, reasons.FREEZE, reasons.CHANGE_WINDOW)
+_TIME_GATES: Final = gates_where(lambda gate: gate.keeps_place_in_queue)
+_CALENDAR_GATES: Final = gates_where(lambda gate: gate.is_calendar)
 _TIME_REASONS: Final = (reasons.TICKET_NOT_DUE, reasons.TICKET_READING_DUE)
 _NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
@@ -100,7 +102,7 @@ def _waits_for_next_cluster(promotion: Promotion) -> bool:
 
 
 def _waits_for_calendar(promotion: Promotion) -> bool:
-    calendar_gates = (gate for gate in promotion.status.gates if gate.name in (reasons.FREEZE, reasons.CHANGE_WINDOW))
+    calendar_gates = (gate for gate in promotion.status.gates if gate.name in _CALENDAR_GATES)
     return any(gate.outcome not in _OPEN for gate in calendar_gates)
 
 

@@ -18,6 +18,7 @@ from lockflight.policy.changes.route_advice import how_to_raise
 from lockflight.policy.forecast.assumptions import NEW_CHANGE, assume_resolved, without_change
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.gate_traits import TRAITS, Opening, gates_where
 from lockflight.policy.terms.verdicts import NamedVerdict, waiting
 
 HORIZON: Final = timedelta(days=366)
@@ -27,9 +28,9 @@ MAX_STEPS: Final = 200
 MAX_STEPS_IN_OPERATOR: Final = 12
 """The limit in the operator, which makes a forecast at every pass."""
 
-TIMED: Final = frozenset({reasons.ORDER, reasons.SOAK, reasons.CADENCE, reasons.FREEZE, reasons.CHANGE_WINDOW})
+TIMED: Final = frozenset(gates_where(lambda gate: gate.opens_by is Opening.TIME))
 """Gates that depend on time, so they are always evaluated. Others may be assumed to open when somebody acts."""
-_CLOCKED: Final = TIMED | {reasons.CHANGE_CONTROL, reasons.REVIEW_DEBT}
+_CLOCKED: Final = gates_where(lambda gate: gate.opens_by is not Opening.PEOPLE)
 """Gates whose ``retry_at`` says when they open, not just when to check again."""
 _NEVER: Final = (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.RETIRED)
 """Reasons that nobody can resolve directly: another gate has the cause, or the environment is retired."""
@@ -47,25 +48,6 @@ _RENEWABLE: Final = frozenset(
     }
 )
 _ROWS: Final = 32
-
-_WHO: Final = {
-    reasons.BINDING: "platform team",
-    reasons.RULES: "platform team",
-    reasons.ORDER: "upstream",
-    reasons.SOAK: "clock",
-    reasons.HOLD: "whoever set the hold",
-    reasons.CADENCE: "clock",
-    reasons.FREEZE: "freeze",
-    reasons.CHANGE_WINDOW: "clock",
-    reasons.CHANGE_CONTROL: "change board",
-    reasons.TICKET: "change manager",
-    reasons.ROLLBACK_PLAN: "requester",
-    reasons.RISK: "requester",
-    reasons.REVIEW_DEBT: "reviewers",
-    reasons.CONCURRENCY: "other promotion",
-    reasons.ADMISSION: "platform team",
-    reasons.DRIFT: "requester",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,7 +230,9 @@ def _who(closed: NamedVerdict) -> str:
     if closed.verdict.reason in (reasons.WINDOW_MISSING, *_RENEWABLE):
         return "requester"
     pause = closed.verdict.reason == reasons.PAUSE_BETWEEN_CLUSTERS
-    return "clock" if pause or closed.verdict.opens_at else _WHO.get(closed.gate, "delivery team")
+    if pause or closed.verdict.opens_at:
+        return "clock"
+    return TRAITS[closed.gate].who_acts if closed.gate in TRAITS else "delivery team"
 
 
 def promotion_forecast(

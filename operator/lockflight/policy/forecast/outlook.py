@@ -7,7 +7,7 @@ The rest is assumed to be fine and listed in ``Outlook.not_checked``. This is ne
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import Protocol
+from typing import Final, Protocol
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangeRequest, DeclaredRisk
@@ -32,9 +32,12 @@ from lockflight.policy.plans.plan import external_steps
 from lockflight.policy.scans.judgment import scan_rule
 from lockflight.policy.snapshot import EffectiveEnvironment, RelatedApplication, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Revision, deployer_user
 from lockflight.policy.terms.rights import AssumedRights, Signature, UntrustedSignature
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, passed, waiting
+
+_FORECAST_FROM_STATUS: Final = gates_where(lambda gate: gate.forecasts_from_status)
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +71,7 @@ class Outlook:
     @property
     def not_evaluated(self) -> frozenset[str]:
         """Gates that only the operator can evaluate. Forecasts ignore them."""
-        return frozenset(self.not_checked) - {reasons.CHANGE_CONTROL, reasons.TICKET}
+        return frozenset(self.not_checked).difference(_FORECAST_FROM_STATUS)
 
     def by_operator(self, gate: str) -> Verdict | None:
         """Return the operator's own verdict on such a gate, from the open promotion or the release's obstacles."""

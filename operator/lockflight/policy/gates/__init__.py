@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
-from enum import StrEnum
 from typing import Final
 
 from lockflight.api import reasons
@@ -40,36 +39,40 @@ from lockflight.policy.gates import (
 from lockflight.policy.gates.bypass import emergency_bypass, may_skip_order
 from lockflight.policy.gates.several_clusters import merge_clusters
 from lockflight.policy.snapshot import Gate, Snapshot
+from lockflight.policy.terms.gate_traits import TRAITS, for_each_gate
+from lockflight.policy.terms.gate_traits import PromotionKind as PromotionKind
 from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, not_applicable, waiting
 
-GATES: Final[Mapping[str, Gate]] = {
-    reasons.BINDING: binding.evaluate,
-    reasons.RULES: rules.evaluate,
-    reasons.ORDER: order.evaluate,
-    reasons.SOAK: soak.evaluate,
-    reasons.SOURCE: source.evaluate,
-    reasons.ARTIFACTS: artifacts.evaluate,
-    reasons.PROVENANCE: provenance.evaluate,
-    reasons.EVIDENCE: evidence.evaluate,
-    reasons.HOLD: hold.evaluate,
-    reasons.VERSION: version.evaluate,
-    reasons.REQUIRES: requires.evaluate,
-    reasons.CADENCE: cadence.evaluate,
-    reasons.FREEZE: freeze.evaluate,
-    reasons.CHANGE_WINDOW: change_window.evaluate,
-    reasons.CHANGE_CONTROL: change_control.evaluate,
-    reasons.TICKET: ticket.evaluate,
-    reasons.STANDARD_PATTERN: standard_pattern.evaluate,
-    reasons.RISK: risk.evaluate,
-    reasons.ROLLBACK_PLAN: rollback_plan.evaluate,
-    reasons.REVIEW_DEBT: review_debt.evaluate,
-    reasons.DATA_POLICY: data_policy.evaluate,
-    reasons.ACCESS_LADDER: access_ladder.evaluate,
-    reasons.CONCURRENCY: concurrency.evaluate,
-    reasons.DRIFT: drift.evaluate,
-    reasons.ADMISSION: admission.evaluate,
-}
+GATES: Final[Mapping[str, Gate]] = for_each_gate(
+    {
+        reasons.BINDING: binding.evaluate,
+        reasons.RULES: rules.evaluate,
+        reasons.ORDER: order.evaluate,
+        reasons.SOAK: soak.evaluate,
+        reasons.SOURCE: source.evaluate,
+        reasons.ARTIFACTS: artifacts.evaluate,
+        reasons.PROVENANCE: provenance.evaluate,
+        reasons.EVIDENCE: evidence.evaluate,
+        reasons.HOLD: hold.evaluate,
+        reasons.VERSION: version.evaluate,
+        reasons.REQUIRES: requires.evaluate,
+        reasons.CADENCE: cadence.evaluate,
+        reasons.FREEZE: freeze.evaluate,
+        reasons.CHANGE_WINDOW: change_window.evaluate,
+        reasons.CHANGE_CONTROL: change_control.evaluate,
+        reasons.TICKET: ticket.evaluate,
+        reasons.STANDARD_PATTERN: standard_pattern.evaluate,
+        reasons.RISK: risk.evaluate,
+        reasons.ROLLBACK_PLAN: rollback_plan.evaluate,
+        reasons.REVIEW_DEBT: review_debt.evaluate,
+        reasons.DATA_POLICY: data_policy.evaluate,
+        reasons.ACCESS_LADDER: access_ladder.evaluate,
+        reasons.CONCURRENCY: concurrency.evaluate,
+        reasons.DRIFT: drift.evaluate,
+        reasons.ADMISSION: admission.evaluate,
+    }
+)
 
 
 def evaluate_all(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
@@ -127,16 +130,6 @@ def evaluate_one(name: str, s: Snapshot, now: datetime) -> Verdict:
         return waiting(reasons.CANNOT_EVALUATE, message)
 
 
-class PromotionKind(StrEnum):
-    """What a promotion does, as far as gates distinguish it."""
-
-    DEPLOY = "Deploy"
-    ROLLBACK = "Rollback"
-    BACK_OUT = "Back-out"
-    """A rollback that the change it reverts still covers: see policy.changes.back_out."""
-    REMOVE = "Remove"
-
-
 @dataclass(frozen=True, slots=True)
 class Applies:
     """The kinds of promotions that a gate applies to, and the lowest tier."""
@@ -145,38 +138,7 @@ class Applies:
     lowest_tier: Tier = Tier.INTEGRATION
 
 
-_ALWAYS: Final = frozenset(PromotionKind)
-_DEPLOY: Final = frozenset({PromotionKind.DEPLOY})
-_UNLESS_REMOVE: Final = _ALWAYS - {PromotionKind.REMOVE}
-_UNLESS_BACK_OUT: Final = _ALWAYS - {PromotionKind.BACK_OUT}
-
-APPLIES: Final[Mapping[str, Applies]] = {
-    reasons.BINDING: Applies(_ALWAYS, Tier.LOCAL),
-    reasons.RULES: Applies(_ALWAYS, Tier.LOCAL),
-    reasons.ORDER: Applies(_UNLESS_REMOVE),
-    reasons.SOAK: Applies(_DEPLOY),
-    reasons.SOURCE: Applies(_DEPLOY),
-    reasons.ARTIFACTS: Applies(_UNLESS_REMOVE),
-    reasons.PROVENANCE: Applies(_DEPLOY),
-    reasons.EVIDENCE: Applies(_DEPLOY),
-    reasons.HOLD: Applies(_ALWAYS, Tier.LOCAL),
-    reasons.VERSION: Applies(_DEPLOY),
-    reasons.REQUIRES: Applies(_ALWAYS),
-    reasons.CADENCE: Applies(_UNLESS_BACK_OUT),
-    reasons.FREEZE: Applies(_UNLESS_BACK_OUT),
-    reasons.CHANGE_WINDOW: Applies(_UNLESS_BACK_OUT),
-    reasons.CHANGE_CONTROL: Applies(_ALWAYS),
-    reasons.TICKET: Applies(_UNLESS_BACK_OUT),
-    reasons.STANDARD_PATTERN: Applies(_UNLESS_BACK_OUT),
-    reasons.RISK: Applies(_UNLESS_BACK_OUT),
-    reasons.ROLLBACK_PLAN: Applies(_ALWAYS),
-    reasons.REVIEW_DEBT: Applies(_UNLESS_BACK_OUT),
-    reasons.DATA_POLICY: Applies(_UNLESS_REMOVE, Tier.LOCAL),
-    reasons.ACCESS_LADDER: Applies(_ALWAYS),
-    reasons.CONCURRENCY: Applies(_ALWAYS, Tier.LOCAL),
-    reasons.DRIFT: Applies(_UNLESS_REMOVE),
-    reasons.ADMISSION: Applies(_ALWAYS, Tier.UAT),
-}
+APPLIES: Final[Mapping[str, Applies]] = {gate: Applies(each.kinds, each.lowest_tier) for gate, each in TRAITS.items()}
 _NOUNS: Final = {Action.DEPLOY: "deployment", Action.ROLLBACK: "rollback", Action.REMOVE: "removal"}
 
 

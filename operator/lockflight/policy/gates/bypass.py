@@ -15,47 +15,25 @@ from lockflight.policy.environments.settings import EmergencyTerms, emergency_te
 from lockflight.policy.scans.judgment import unscanned_images
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.source.judgment import replaced_commits, reviews_of
+from lockflight.policy.terms.gate_traits import SKIPS, gates_where
 from lockflight.policy.terms.verdicts import SkippedGate, Verdict
 from lockflight.policy.upstream import check_environment, find_passage
 
+_RELEASED_ORDER: Final = (
+    Bypass.SOAK,
+    Bypass.CADENCE,
+    Bypass.CHANGE_WINDOW,
+    Bypass.PROVENANCE,
+    Bypass.EVIDENCE,
+    Bypass.REVIEW_DEBT,
+    Bypass.TICKET,
+)
 SKIPPABLE: Final[Mapping[str, frozenset[str]]] = {
-    Bypass.SOAK: frozenset({reasons.SOAKING, reasons.SOAK_NOT_MEASURED, reasons.NOT_RUNNING_UPSTREAM}),
-    Bypass.CADENCE: frozenset({reasons.TRAIN_NOT_DUE, reasons.TRAIN_MISSED, reasons.LEAD_TIME_NOT_MET}),
-    Bypass.CHANGE_WINDOW: frozenset({reasons.WINDOW_CLOSED, reasons.WINDOW_MISSING, reasons.WINDOW_TOO_SHORT}),
-    Bypass.PROVENANCE: frozenset(
-        {reasons.SIGNATURE_MISSING, reasons.PROVENANCE_MISSING, reasons.SBOM_MISSING, reasons.SIGNATURES_UNREADABLE}
-    ),
-    Bypass.EVIDENCE: frozenset(
-        {
-            reasons.EVIDENCE_MISSING,
-            reasons.EVIDENCE_UNSIGNED,
-            reasons.EVIDENCE_UNVERIFIED,
-            reasons.SCAN_MISSING,
-            reasons.SCAN_OUTDATED,
-            reasons.REVIEWS_NOT_READ,
-            reasons.REVIEW_MISSING,
-            reasons.STARTING_COMMIT_MISSING,
-        }
-    ),
-    Bypass.REVIEW_DEBT: frozenset({reasons.DEBT_OVERDUE}),
-    Bypass.TICKET: frozenset(
-        {
-            reasons.CHANGE_SYSTEM_UNAVAILABLE,
-            reasons.TICKET_DATES_INVALID,
-            reasons.TICKET_MISSING,
-            reasons.TICKET_NOT_APPROVED,
-            reasons.TICKET_NOT_DUE,
-            reasons.TICKET_NOT_READY,
-            reasons.TICKET_READING_DUE,
-            reasons.TICKET_ROLES_UNPROVABLE,
-            reasons.TICKET_STATE_UNKNOWN,
-            reasons.TICKET_UNREADABLE,
-        }
-    ),
+    **{name: SKIPS[name].reasons for name in _RELEASED_ORDER},
+    **{skip.owed_as: skip.reasons for gate, skip in SKIPS.items() if skip.owed_as == gate and skip.reasons},
 }
-"""The reasons that an emergency may skip. It never skips failures, rejections, and gates that cannot be evaluated."""
-_SKIPPABLE_BY_GATE: Final = {**SKIPPABLE, reasons.SOURCE: frozenset({reasons.SOURCE_NOT_READ})}
-"""An answer of the Git server that is still missing is skipped, and owed, as Evidence."""
+"""The reasons that an emergency may skip, for the gates that are owed under their own name."""
+_COMPARED_WITH_UPSTREAM: Final = gates_where(lambda gate: gate.compares_with_upstream)
 
 EMERGENCY_APPROVERS: Final = "emergency approvers"
 """Whom a gate waits for that an emergency skips once it is approved."""
@@ -80,13 +58,13 @@ class EmergencyBypass:
             s, owes = shortcut
             result[reasons.ORDER] = self._skipped(result[reasons.ORDER], owes)
             # Images and soak time are compared with the environments that the release did pass.
-            result |= {gate: evaluate_one(gate, s, now) for gate in (reasons.ARTIFACTS, reasons.SOAK)}
-        for gate, skippable_reasons in _SKIPPABLE_BY_GATE.items():
+            result |= {gate: evaluate_one(gate, s, now) for gate in _COMPARED_WITH_UPSTREAM}
+        for gate, skip in SKIPS.items():
             verdict = result[gate]
-            if _owed_as(gate) in self.terms.bypass and not verdict.open and verdict.reason in skippable_reasons:
+            if skip.owed_as in self.terms.bypass and not verdict.open and verdict.reason in skip.reasons:
                 images = unscanned_images(s, now) if gate == reasons.EVIDENCE else None
                 commits = _unproven_since(s, gate)
-                owed = SkippedGate(_owed_as(gate), verdict.message, replaced_commits=commits, images=images)
+                owed = SkippedGate(skip.owed_as.value, verdict.message, replaced_commits=commits, images=images)
                 result[gate] = self._skipped(verdict, (owed,))
         return result
 
@@ -101,10 +79,6 @@ class EmergencyBypass:
             f"skipped by emergency {name} ({incident.id if incident else ''}), to be made up for: {verdict.message}"
         )
         return Verdict(Outcome.PASSED, reasons.BYPASSED, message, skipped_gates=owes)
-
-
-def _owed_as(gate: str) -> str:
-    return Bypass.EVIDENCE.value if gate == reasons.SOURCE else gate
 
 
 def _unproven_since(s: Snapshot, gate: str) -> tuple[str, ...] | None:
@@ -132,7 +106,8 @@ def skips(s: Snapshot, gate: str, verdict: Verdict) -> bool:
     rule = emergency_terms(s.effective.spec.change_control) if s.effective is not None else None
     if rule is None or s.change is None or not is_emergency(s.change):
         return False
-    return _owed_as(gate) in rule.bypass and verdict.reason in _SKIPPABLE_BY_GATE.get(gate, ())
+    skip = SKIPS.get(gate)
+    return skip is not None and skip.owed_as in rule.bypass and verdict.reason in skip.reasons
 
 
 def may_skip_order(s: Snapshot, now: datetime, evaluate_one: Judge) -> bool:

@@ -2,9 +2,7 @@
 
 from collections.abc import Iterator
 from datetime import datetime
-from typing import Final
 
-from lockflight.api import reasons
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.obstacles import BlockingFreeze, ClosedGate
 from lockflight.policy.approvals.required import merge_role_counts, required_rule_approvals
@@ -20,18 +18,8 @@ from lockflight.policy.changes.override import (
 )
 from lockflight.policy.gates import evaluate_as_approved
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.gate_traits import TRAITS
 from lockflight.policy.terms.verdicts import Verdict
-
-_NO_OBSTACLES: Final = frozenset(
-    {
-        (reasons.CHANGE_CONTROL, reasons.APPROVALS_MISSING),
-        (reasons.CHANGE_CONTROL, reasons.PLAN_CHANGED),
-        (reasons.CHANGE_CONTROL, reasons.PLAN_MISSING),
-        (reasons.ADMISSION, reasons.SELF_TEST_PENDING),
-        (reasons.TICKET, reasons.TICKET_READING_DUE),
-    }
-)
-"""What the approval itself resolves, what gate Binding already reports, and what passes within seconds."""
 
 
 def closed_after_approval(s: Snapshot, now: datetime) -> tuple[ClosedGate, ...]:
@@ -46,7 +34,7 @@ def closed_after_approval(s: Snapshot, now: datetime) -> tuple[ClosedGate, ...]:
             freezes=tuple(_blocking_freezes(s, row.verdict, now))[:16],
         )
         for row in evaluate_as_approved(s, now)
-        if not row.verdict.open and (row.gate, row.verdict.reason) not in _NO_OBSTACLES
+        if not row.verdict.open and row.verdict.reason not in TRAITS[row.gate].no_obstacles
     )
 
 

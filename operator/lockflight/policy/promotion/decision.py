@@ -16,6 +16,7 @@ from lockflight.policy.environments.queue import superseded_by
 from lockflight.policy.environments.way_back import WayBack
 from lockflight.policy.forecast.forecast import promotion_forecast
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
@@ -85,7 +86,7 @@ class SignOffs:
     message: str
 
 
-_ON_HOLD: Final = (reasons.FREEZE, reasons.HOLD)
+_ON_HOLD: Final = gates_where(lambda gate: gate.puts_on_hold)
 _UNKNOWN: Final = (reasons.RELEASE_MISSING, reasons.ENVIRONMENT_MISSING, reasons.CANNOT_EVALUATE)
 _WATCH_NOT_PASSED: Final = (reasons.UNHEALTHY, reasons.METRICS_UNAVAILABLE)
 _TOO_LATE: Final = (reasons.APPROVAL_EXPIRED, reasons.SCHEDULE_ENDED)

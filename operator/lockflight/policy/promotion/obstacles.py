@@ -19,6 +19,7 @@ from lockflight.policy.gates.version import describe_missing_hotfix
 from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
@@ -178,7 +179,7 @@ def describe_obstacles(obstacles: Sequence[Obstacle]) -> str:
 # The condition Authorized, for those who carry out a change themselves, such as Argo CD or a pipeline
 
 
-AUTHORIZED_GATES: Final = (reasons.RULES, reasons.HOLD, reasons.FREEZE, reasons.CHANGE_WINDOW, reasons.TICKET)
+AUTHORIZED_GATES: Final = gates_where(lambda gate: gate.guards_authorized)
 """The gates that have to be open. All others are about what the operator itself deploys."""
 
 _CARRIED_OUT: Final = (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT)

@@ -24,14 +24,20 @@ from lockflight.policy.gates import evaluate, evaluate_one
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, running_version, version_step
 from lockflight.policy.plans.values import missing_overlay
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.terms.gate_traits import Cause, gates_where
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict, denied, waiting
 
-OF_RELEASE: Final = (reasons.RULES, reasons.ORDER, reasons.SOURCE, reasons.EVIDENCE, reasons.DATA_POLICY)
+OF_RELEASE: Final = gates_where(lambda gate: gate.refuses_beforehand is Cause.RELEASE)
 """Gates whose denials follow from the release and the rules."""
-OF_TARGET: Final = (reasons.VERSION, reasons.ROLLBACK_PLAN)
+OF_TARGET: Final = gates_where(lambda gate: gate.refuses_beforehand is Cause.TARGET)
 """Gates whose denials also depend on what runs, which people know only from the status."""
-OF_CHANGE: Final = (reasons.CHANGE_CONTROL, reasons.CHANGE_WINDOW, reasons.TICKET)
-"""Gates whose denials another change avoids."""
+OF_CHANGE: Final = tuple(
+    sorted(
+        gates_where(lambda gate: gate.refuses_beforehand is Cause.CHANGE),
+        key=lambda name: name != reasons.CHANGE_CONTROL,
+    )
+)
+"""Gates whose denials another change avoids. ChangeControl is first, because the others may follow from it."""
 
 _AT_REST: Final = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 

@@ -17,12 +17,13 @@ from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.records import audit_subject
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import close_guard_command
+from lockflight.policy.terms.gate_traits import gates_where
 
 MAX_TRIES: Final = 3
 """How often the same drift is reverted before people have to act."""
 QUIET_INTERVALS: Final = 4
 """The tries are reset after this many intervals without drift."""
-GATES: Final = (reasons.BINDING, reasons.RULES, reasons.FREEZE, reasons.ADMISSION)
+GATES: Final = gates_where(lambda gate: gate.guards_drift_reverts)
 """The gates that have to be open. The others already passed when the release was deployed."""
 
 

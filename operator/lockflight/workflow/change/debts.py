@@ -28,6 +28,7 @@ from lockflight.policy.gates import evaluate_one, provenance
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.source.judgment import joined_entries
 from lockflight.policy.source.origin import commit_of
+from lockflight.policy.terms.gate_traits import Settlement, debts_settled_by
 from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.policy.upstream import check_environment
@@ -130,7 +131,7 @@ def _evaluate_debt(row: Debt, s: Snapshot, now: datetime) -> Verdict | None:
     s = _as_owed(row, s)
     if row.replaced_commits is not None and not (source := evaluate_one(reasons.SOURCE, s, now)).open:
         return source
-    return evaluate_one(row.gate, s, now) if row.gate in (Bypass.SOAK, Bypass.EVIDENCE, Bypass.REVIEW_DEBT) else None
+    return evaluate_one(row.gate, s, now) if row.gate in debts_settled_by(Settlement.GATE) else None
 
 
 def _as_owed(debt: Debt, s: Snapshot) -> Snapshot:

@@ -25,6 +25,7 @@ from lockflight.policy.live.canary_objects import is_canary
 from lockflight.policy.promotion.canaries import flagger, following
 from lockflight.policy.promotion.canaries.progress import Goal, Patch, Progress
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.operator import Severity
@@ -43,7 +44,7 @@ HELD_POLL_INTERVAL: Final = timedelta(seconds=20)
 """For canaries that have waited for people for a while. A decision leads to a pass of its own."""
 RECHECK_INTERVAL: Final = timedelta(minutes=1)
 """How often the gates and the pods are checked while a canary runs."""
-_CALENDAR_GATES: Final = (reasons.FREEZE, reasons.CHANGE_WINDOW)
+_CALENDAR_GATES: Final = gates_where(lambda gate: gate.is_calendar)
 _TOO_LATE_TO_START: Final = (reasons.FREEZE_STARTS_TOO_SOON, reasons.WINDOW_TOO_SHORT)
 """These are about a whole deployment, of which a paused canary has done a part."""
 

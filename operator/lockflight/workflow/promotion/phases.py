@@ -32,6 +32,7 @@ from lockflight.policy.environments.waves import end_waves
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.ticket import STOPPING_REASONS
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.policy.terms.verdicts import NamedVerdict, Verdict
 from lockflight.ports.errors import UnreachableError
@@ -41,7 +42,7 @@ from lockflight.workflow.gather import gatherer
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import truncate, write_status
 
-_GATES_DECIDED_BY_PEOPLE: Final = (reasons.RULES, reasons.HOLD, reasons.CHANGE_CONTROL, reasons.ADMISSION)
+_GATES_DECIDED_BY_PEOPLE: Final = gates_where(lambda gate: gate.stops_deployment)
 _REVOCATION_REASONS: Final = (
     reasons.UPSTREAM_RESULT_WITHDRAWN,
     reasons.UPSTREAM_SIGN_OFF_REJECTED,

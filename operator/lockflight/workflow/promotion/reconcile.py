@@ -313,6 +313,9 @@ async def _start(deps: Deps, read: Gathered, verdicts: tuple[NamedVerdict, ...])
     if planned is None:
         msg = "all gates are open, but there is no plan"
         raise ValueError(msg)
+    if snapshot.assumptions:
+        msg = f"all gates are open, but only in a forecast: {', '.join(sorted(snapshot.assumptions))}"
+        raise ValueError(msg)
     fencing = await deps.fence()
     change, now = snapshot.change if _requires_change(snapshot) else None, deps.clock.now()
     permit = authorization(snapshot, verdicts, now)
