@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from lockflight.workflow.helm.run import FIRST_CHECK_AFTER
 from tests.workflow.world import INTEGRATION, FakeWorld
 
 STUCK = {
@@ -74,12 +75,16 @@ async def test_the_same_pod_problem_is_written_once(fake: FakeWorld, promotion: 
 
 
 async def test_pods_are_not_read_if_the_release_is_ready_quickly(fake: FakeWorld, promotion: str) -> None:
-    lists = [request for request in fake.cluster.requests if request[:2] == ("list", "Pod")]
+    def lists() -> int:
+        return sum(request[:2] == ("list", "Pod") for request in fake.cluster.requests)
+
+    await looked(fake, seconds=FIRST_CHECK_AFTER.total_seconds() - 1)
+    assert lists() == 0
     fake.may_continue.set()
     await fake.task
-    after = [request for request in fake.cluster.requests if request[:2] == ("list", "Pod")]
+    assert await fake.phase(promotion) == "Succeeded"
     # The comparison after the apply is the only one.
-    assert len(after) <= len(lists) + 1
+    assert lists() <= 1
 
 
 async def test_the_final_message_says_why_the_pods_did_not_start(fake: FakeWorld) -> None:
