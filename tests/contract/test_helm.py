@@ -1,10 +1,11 @@
 """The port Helm."""
 
 import asyncio
+import json
 import os
 import signal
 import subprocess
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
@@ -16,17 +17,19 @@ import pytest
 from lockflight.adapters.helm import HelmCli
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.plans.images import images_of
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, Revision, deployer_user, helm_labels
 from lockflight.ports.charts import PulledChart
 from lockflight.ports.errors import GoneError
-from lockflight.ports.helm import Helm, HelmJob, HelmOutcome, RenderError
+from lockflight.ports.helm import Helm, HelmJob, HelmOutcome, HelmResult, RenderError
 from tests.approving import approved, upgrade
 from tests.fakes import FakeHelm
 from tests.real import helm_binary, helm_engine, make_helm, new_namespace
-from tests.waiting import MAX_WAIT
+from tests.waiting import MAX_WAIT, eventually
 
 RELEASE = "shop-app"
 TIMEOUT = timedelta(seconds=MAX_WAIT)
+SHORT = timedelta(seconds=2)
 FIRST = helm_labels(
     release_digest="sha256:" + "1" * 64, plan_digest="sha256:" + "2" * 64, promotion_uid="uid-1", version="1.0.0"
 )
@@ -50,6 +53,18 @@ class World(Protocol):
 
     def failing_hook(self) -> HelmJob:
         """Let the next upgrade fail in a hook, before anything is applied."""
+
+    def refuse_next_change(self) -> None:
+        """Let the API server refuse the next upgrade or rollback that changes the greeting."""
+
+    def failing_rollback(self) -> None:
+        """Let the next rollback to the revision of ``failing`` never become ready."""
+
+    def refuse_deletion(self) -> None:
+        """Let the API server refuse to delete the objects."""
+
+    def block_deletion(self) -> None:
+        """Let an object stay after it was deleted."""
 
     def failing_test(self) -> HelmJob:
         """Let the chart's tests fail."""
@@ -81,12 +96,24 @@ class Fake:
         return self.job
 
     def failing(self) -> HelmJob:
-        self._helm.fail(RELEASE, "not ready")
+        self._helm.fail(RELEASE, "not ready", at="wait")
         return self.job
 
     def failing_hook(self) -> HelmJob:
-        self._helm.fail(RELEASE, "UPGRADE FAILED: pre-upgrade hooks failed")
+        self._helm.fail(RELEASE, "UPGRADE FAILED: pre-upgrade hooks failed", at="hook")
         return self.job
+
+    def refuse_next_change(self) -> None:
+        self._helm.fail(RELEASE, "field is immutable")
+
+    def failing_rollback(self) -> None:
+        self.failing()
+
+    def refuse_deletion(self) -> None:
+        self._helm.fail(RELEASE, "forbidden")
+
+    def block_deletion(self) -> None:
+        self._helm.fail(RELEASE, "still exists", at="wait")
 
     def failing_test(self) -> HelmJob:
         self._helm.fail_test(RELEASE, "shop-app-test failed")
@@ -119,10 +146,31 @@ class Real:
         return replace(self.job, values={"unschedulable": True})
 
     def failing(self) -> HelmJob:
-        return replace(self.job, values={"unschedulable": True}, timeout=timedelta(seconds=2))
+        return replace(self.job, values={"unschedulable": True}, timeout=SHORT)
 
     def failing_hook(self) -> HelmJob:
         return replace(self.job, values={"failHook": True})
+
+    def refuse_next_change(self) -> None:
+        self._patch_config_map({"immutable": True})
+
+    def failing_rollback(self) -> None:
+        """The revision has the values for that."""
+
+    def refuse_deletion(self) -> None:
+        user, kubectl = deployer_user(self.job.namespace), partial(self._cluster.kubectl, "-n", self.job.namespace)
+        kubectl("create", "role", "storage", "--verb=*", "--resource=secrets")
+        kubectl("create", "rolebinding", "storage", "--role=storage", f"--user={user}")
+        kubectl("create", "rolebinding", "view", "--clusterrole=view", f"--user={user}")
+        kubectl("delete", "rolebinding", "deployer")
+        rights = partial(kubectl, "auth", "can-i", "--list", f"--as={user}")
+        eventually(lambda: "deletecollection" not in rights(), "the deployer to lose its rights")
+
+    def block_deletion(self) -> None:
+        self._patch_config_map({"metadata": {"finalizers": ["example.com/stay"]}})
+
+    def _patch_config_map(self, patch: dict[str, Any]) -> None:
+        self._cluster.kubectl("-n", self.job.namespace, "patch", "configmap", RELEASE, "-p", json.dumps(patch))
 
     def failing_test(self) -> HelmJob:
         return replace(self.job, values={"failTest": True})
@@ -199,6 +247,10 @@ async def until_pending(helm: Helm, namespace: str) -> Revision:
 async def history(world: World) -> list[tuple[int, str]]:
     found = await world.port.revisions(world.job.namespace, "shop")
     return sorted((r.revision, r.status.value) for r in found)
+
+
+async def what_runs(world: World) -> list[int]:
+    return [each.revision for each in running_revisions(await world.port.revisions(world.job.namespace, "shop"))]
 
 
 async def test_a_new_namespace_has_no_revisions(world: World) -> None:
@@ -304,7 +356,50 @@ async def test_a_manual_revision_is_superseded(world: World) -> None:
 async def test_a_failed_first_install_can_be_repeated(world: World) -> None:
     assert (await upgrade(world.port, world.failing())).outcome is HelmOutcome.FAILED
     assert (await upgrade(world.port, world.job)).outcome is HelmOutcome.SUCCEEDED
-    assert (2, "deployed") in await history(world)
+    assert await history(world) == [(1, "superseded"), (2, "deployed")]
+
+
+async def test_a_refused_rollback_supersedes_the_revision_that_goes_on_running(world: World) -> None:
+    async def refused(action: Awaitable[HelmResult]) -> list[str]:
+        world.refuse_next_change()
+        assert (await action).outcome is HelmOutcome.FAILED
+        assert await what_runs(world) == [2]
+        return [status for _, status in await history(world)]
+
+    back = partial(world.port.rollback, world.job.namespace, RELEASE, 1, TIMEOUT)
+    await upgrade(world.port, world.job)
+    await upgrade(world.port, replace(world.job, values={"greeting": "second"}, labels=SECOND))
+    assert await refused(back()) == ["superseded", "superseded", "failed"]
+    # It also supersedes a rollback or an upgrade that has failed.
+    assert (await refused(back()))[2:] == ["superseded", "failed"]
+    assert (await refused(upgrade(world.port, replace(world.job, values={"greeting": "fix"}))))[3:] == ["failed"] * 2
+    assert (await refused(back()))[3:] == ["failed", "superseded", "failed"]
+
+    assert (await world.port.rollback(world.job.namespace, RELEASE, 2, TIMEOUT)).outcome is HelmOutcome.SUCCEEDED
+    assert ((await history(world))[5:], await what_runs(world)) == ([(6, "failed"), (7, "deployed")], [7])
+
+
+async def test_a_rollback_that_does_not_become_ready_keeps_the_previous_revision_deployed(world: World) -> None:
+    await upgrade(world.port, world.failing())
+    await upgrade(world.port, world.job)
+    world.failing_rollback()
+    assert (await world.port.rollback(world.job.namespace, RELEASE, 1, SHORT)).outcome is HelmOutcome.FAILED
+    assert await history(world) == [(1, "superseded"), (2, "deployed"), (3, "failed")]
+
+
+async def test_a_refused_uninstall_does_not_bring_back_the_revision_before(world: World) -> None:
+    await upgrade(world.port, world.job)
+    await upgrade(world.port, replace(world.job, labels=SECOND))
+    world.refuse_deletion()
+    assert (await world.port.uninstall(world.job.namespace, RELEASE, TIMEOUT)).outcome is HelmOutcome.FAILED
+    assert (await history(world), await what_runs(world)) == ([(1, "superseded"), (2, "failed")], [])
+
+
+async def test_an_uninstall_whose_objects_stay_deletes_the_history(world: World) -> None:
+    await upgrade(world.port, world.job)
+    world.block_deletion()
+    assert (await world.port.uninstall(world.job.namespace, RELEASE, SHORT)).outcome is HelmOutcome.FAILED
+    assert await history(world) == []
 
 
 @pytest.mark.parametrize("action", ["upgrade", "rollback"])

@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from datetime import timedelta
-from typing import Any
+from typing import Any, Literal
 
 from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
 from lockflight.policy.live.facts import ref_of
@@ -28,6 +28,8 @@ from lockflight.ports.helm import (
 )
 
 _Key = tuple[str, str]
+Step = Literal["hook", "apply", "wait"]
+"""Where an action fails: in a hook before it, at a request that the API server refuses, or waiting for the objects."""
 _IMAGE = "registry.example/app@sha256:" + "a" * 64
 
 
@@ -39,6 +41,12 @@ class StoredRevision:
     chart_digest: str = ""
     values: Mapping[str, Any] | None = None
     job: HelmJob | None = None
+    is_stranded: bool = False
+    """A rollback that could not be applied has superseded it, but its objects are still the live ones."""
+
+    @property
+    def is_live(self) -> bool:
+        return self.is_stranded or self.revision.status is HelmStatus.DEPLOYED
 
 
 def rendering(job: HelmJob) -> Rendered:
@@ -57,7 +65,7 @@ class FakeHelm:
     def __init__(self, render: Callable[[HelmJob], Rendered] = rendering) -> None:
         self._render = render
         self._kept: dict[_Key, list[StoredRevision]] = defaultdict(list)
-        self._failures: dict[str, str] = {}
+        self._failures: dict[str, tuple[str, Step]] = {}
         self._hanging: dict[str, asyncio.Event] = {}
         self._failing_tests: dict[str, str] = {}
         self.test_log = "All of its kind write these two lines."
@@ -89,9 +97,9 @@ class FakeHelm:
         self.calls: list[tuple[str, str]] = []
         """Action and Helm release of every call that changes or tests something."""
 
-    def fail(self, helm_release: str, message: str = "UPGRADE FAILED: resource not ready") -> None:
-        """Let the next action on that release fail and leave a failed revision."""
-        self._failures[helm_release] = message
+    def fail(self, helm_release: str, message: str = "UPGRADE FAILED: resource not ready", at: Step = "apply") -> None:
+        """Let the next action on that release fail, and leave the history as Helm does after that step."""
+        self._failures[helm_release] = message, at
 
     def hang(self, helm_release: str) -> asyncio.Event:
         """Let the next action on that release run until it is canceled or the returned event is set."""
@@ -121,11 +129,11 @@ class FakeHelm:
         history = self._kept[namespace, helm_release]
         last = history[-1]
         if status is HelmStatus.DEPLOYED:
-            history[-1] = _with(last, HelmStatus.SUPERSEDED)
+            _supersede(history, is_upgrade=True)
         number = last.revision.revision + 1
         job = replace(last.job, values={**last.job.values, **values}) if last.job is not None else None
-        made = replace(last.revision, revision=number, status=status)
-        history.append(replace(last, revision=made, job=job, values=job.values if job is not None else None))
+        made = replace(last.revision, revision=number, status=status, earlier_status=None)
+        history.append(StoredRevision(made, last.chart_digest, job.values if job is not None else None, job))
         return number
 
     def restore_backup(self, namespace: str, helm_release: str, revision: int) -> None:
@@ -154,10 +162,8 @@ class FakeHelm:
         return tuple(self._kept.get((namespace, helm_release), ()))
 
     def deployed(self, namespace: str, helm_release: str) -> StoredRevision | None:
-        """The deployed revision."""
-        return next(
-            (k for k in self.history(namespace, helm_release) if k.revision.status is HelmStatus.DEPLOYED), None
-        )
+        """The revision whose objects are live."""
+        return next((kept for kept in self.history(namespace, helm_release) if kept.is_live), None)
 
     async def revisions(
         self, namespace: str, application: str | None, *, fresh: bool = True, adopted: Collection[str] = ()
@@ -174,7 +180,7 @@ class FakeHelm:
     def live(self, namespace: str) -> Mapping[Ref, Mapping[str, Any]]:
         """The live objects in the namespace: those that are deployed, changed by ``mutate``."""
         kept = [k for (where, _), history in self._kept.items() if where == namespace for k in history]
-        jobs = [k.job for k in kept if k.revision.status is HelmStatus.DEPLOYED and k.job is not None]
+        jobs = [k.job for k in kept if k.is_live and k.job is not None]
         objects = [obj for job in jobs for obj in self._applied(job)]
         return {ref_of(obj, namespace): self.mutate(obj) for obj in objects}
 
@@ -253,18 +259,25 @@ class FakeHelm:
         target = next((k for k in history if k.revision.revision == revision), None)
         if target is None:
             return HelmResult(HelmOutcome.FAILED, f"release has no {revision} version")
-        again = replace(target.revision, revision=_next(history), status=HelmStatus.PENDING_ROLLBACK)
-        return await self._add_revision(namespace, replace(target, revision=again))
+        again = replace(
+            target.revision, revision=_next(history), status=HelmStatus.PENDING_ROLLBACK, earlier_status=None
+        )
+        return await self._add_revision(namespace, replace(target, revision=again, is_stranded=False))
 
     async def uninstall(
         self, namespace: str, helm_release: str, timeout: timedelta, *, options: ApplyOptions = DEFAULT_OPTIONS
     ) -> HelmResult:
         self.reach(namespace)
         self.calls.append(("uninstall", helm_release))
-        if helm_release in self._failures:
-            return HelmResult(HelmOutcome.FAILED, self._failures.pop(helm_release))
-        self._kept.pop((namespace, helm_release), None)
-        return HelmResult(HelmOutcome.SUCCEEDED)
+        message, step = self._failures.pop(helm_release, ("", None))
+        history = self._kept.get((namespace, helm_release))
+        if step == "apply" and history:
+            # Helm leaves it uninstalling, and the adapter marks that as failed.
+            last = _with(history[-1], HelmStatus.FAILED, HelmStatus.UNINSTALLING)
+            history[-1] = replace(last, is_stranded=history[-1].is_live)
+        elif step != "hook":
+            self._kept.pop((namespace, helm_release), None)
+        return HelmResult(HelmOutcome.FAILED if step else HelmOutcome.SUCCEEDED, message)
 
     async def test(self, namespace: str, helm_release: str, timeout: timedelta) -> HelmResult:
         self.calls.append(("test", helm_release))
@@ -282,7 +295,8 @@ class FakeHelm:
         for index, kept in enumerate(history):
             if kept.revision.revision == revision:
                 if kept.revision.status.pending:
-                    history[index] = _with(kept, HelmStatus.FAILED)
+                    was_removing = kept.revision.status is HelmStatus.UNINSTALLING
+                    history[index] = _with(kept, HelmStatus.FAILED, HelmStatus.UNINSTALLING if was_removing else None)
                 return
         msg = f'secrets "sh.helm.release.v1.{helm_release}.v{revision}" not found'
         raise GoneError(msg)
@@ -305,14 +319,16 @@ class FakeHelm:
             return HelmResult(HelmOutcome.CANCELED, "canceled")
         # If the cluster was lost meanwhile, the revision stays pending.
         self.reach(namespace)
+        is_rollback = made.revision.status is HelmStatus.PENDING_ROLLBACK
         if name in self._failures:
+            message, step = self._failures.pop(name)
             history[index] = _with(made, HelmStatus.FAILED)
-            return HelmResult(HelmOutcome.FAILED, self._failures.pop(name), made.revision.revision)
-        history[:] = [
-            _with(kept, HelmStatus.SUPERSEDED) if kept.revision.status is HelmStatus.DEPLOYED else kept
-            for kept in history
-        ]
-        history[index] = _with(made, HelmStatus.DEPLOYED)
+            if is_rollback and step == "apply":
+                history[index - 1] = replace(_superseded(history[index - 1]), is_stranded=history[index - 1].is_live)
+            return HelmResult(HelmOutcome.FAILED, message, made.revision.revision)
+        earlier = history[:index]
+        _supersede(earlier, is_upgrade=not is_rollback)
+        history[: index + 1] = [*earlier, _with(made, HelmStatus.DEPLOYED)]
         return HelmResult(HelmOutcome.SUCCEEDED, revision=made.revision.revision)
 
     async def _cancelled(self, namespace: str, name: str) -> bool:
@@ -340,5 +356,21 @@ def _next(history: list[StoredRevision]) -> int:
     return history[-1].revision.revision + 1 if history else 1
 
 
-def _with(kept: StoredRevision, status: HelmStatus) -> StoredRevision:
-    return replace(kept, revision=replace(kept.revision, status=status))
+def _supersede(history: list[StoredRevision], *, is_upgrade: bool) -> None:
+    """A new revision takes over. If none is deployed, an upgrade supersedes the last one, whatever became of it."""
+    deployed = [index for index, kept in enumerate(history) if kept.revision.status is HelmStatus.DEPLOYED]
+    for index in deployed or ([-1] if is_upgrade and history else []):
+        history[index] = _superseded(history[index])
+    # The adapter reads no earlier status of what is older than the deployed revision.
+    history[:] = [replace(_with(kept, kept.revision.status), is_stranded=False) for kept in history]
+
+
+def _superseded(kept: StoredRevision) -> StoredRevision:
+    has_failed = kept.revision.status is HelmStatus.FAILED
+    return _with(
+        kept, HelmStatus.SUPERSEDED, kept.revision.earlier_status or (HelmStatus.FAILED if has_failed else None)
+    )
+
+
+def _with(kept: StoredRevision, status: HelmStatus, earlier: HelmStatus | None = None) -> StoredRevision:
+    return replace(kept, revision=replace(kept.revision, status=status, earlier_status=earlier))

@@ -23,6 +23,7 @@ from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION
 from lockflight.api.kinds import BY_NAME, LIVING, AnyObject
 from lockflight.assets import asset
 from lockflight.devcluster.external import ClusterLike
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.helm import Helm
 from lockflight.workflow.audit.trail import queue_unsealed
@@ -243,10 +244,10 @@ class World(ABC):
         return [(r.version, r.status.value) for r in sorted(mine, key=lambda r: r.revision)]
 
     async def running(self, environment: str) -> dict[str, str]:
-        """The deployed version of each component."""
+        """The running version of each component."""
         cut = len(self.stack) + 1
         found = await self._revisions(environment)
-        return {r.helm_release[cut:]: r.version for r in found if r.status is HelmStatus.DEPLOYED}
+        return {r.helm_release[cut:]: r.version for r in running_revisions(found)}
 
 
 class ProcessWorld(World):

@@ -112,9 +112,11 @@ class HelmCli:
     ) -> tuple[Revision, ...]:
         """The revisions of Helm releases named ``<application>-…`` or in ``adopted``; None: all. Raises PortError."""
         stored = await self._storage.list(namespace, fresh=fresh)
-        if application is None:
-            return stored
-        return tuple(r for r in stored if r.helm_release.startswith(f"{application}-") or r.helm_release in adopted)
+        if application is not None:
+            stored = tuple(
+                r for r in stored if r.helm_release.startswith(f"{application}-") or r.helm_release in adopted
+            )
+        return await self._storage.with_earlier_statuses(namespace, stored)
 
     async def recorded(self, namespace: str, helm_release: str, revision: int) -> Recorded | None:
         """The content of the revision, with one request. Raises PortError."""

@@ -29,9 +29,12 @@ _SECRET = re.compile(r"^sh\.helm\.release\.v1\.(?P<name>.+)\.v(?P<revision>[1-9]
 _TIME = re.compile(r"[0-9]{1,11}")
 _LARGEST_RECORD = 64 * 1_048_576
 _ABANDONED = "Lockflight: the action that created this revision ended before it was complete"
+_INCOMPLETE = re.compile(r'(Release|Upgrade|Rollback) "[^"]+" failed|Initial install underway|Preparing upgrade')
+"""How Helm describes a revision that it has not completed. The description stays when it is superseded."""
 _ALL = "owner=helm"
 _JUST_NOW = 10.0
 _MAX_KNOWN_BYTES = 4 * MIB
+_MAX_EARLIER_STATUSES = 1024
 _CACHE_LAG = 1.0
 """How far the API server's cache may lag behind etcd."""
 _HOOK = ("name", "kind", "path", "manifest", "events", "weight", "delete_policies")
@@ -50,6 +53,8 @@ class HelmStorage:
         """By namespace: the same for any of its Helm releases."""
         self._known: SizedCache[tuple[str, str], tuple[float, tuple[Revision, ...]]] = SizedCache(_MAX_KNOWN_BYTES)
         """By namespace and selector: when the revisions were last listed, and what was found."""
+        self._earlier: SizedCache[str, HelmStatus | None] = SizedCache(MIB, max_entries=_MAX_EARLIER_STATUSES)
+        """By ``Revision.stored``."""
 
     async def list(
         self, namespace: str, selector: str = _ALL, *, fresh: bool = True, since: str = ""
@@ -85,6 +90,41 @@ class HelmStorage:
         if fresh or started_at > changed + _CACHE_LAG:
             self._known[namespace, selector] = started_at, revisions
         return revisions
+
+    async def with_earlier_statuses(self, namespace: str, revisions: Sequence[Revision]) -> tuple[Revision, ...]:
+        """The revisions with ``earlier_status``. Raises PortError.
+
+        Requests are only needed where a superseded revision is newer than the deployed one, or none is deployed.
+        """
+        deployed = {each.helm_release: each.revision for each in revisions if each.status is HelmStatus.DEPLOYED}
+        later = [each for each in revisions if each.revision > deployed.get(each.helm_release, 0)]
+        unclear = {each.helm_release for each in later if each.status is HelmStatus.SUPERSEDED}
+        found: dict[Revision, HelmStatus] = {}
+        for each in sorted(later, key=lambda each: each.revision, reverse=True):
+            if each.helm_release not in unclear:
+                continue
+            earlier = await self._earlier_status(namespace, each)
+            if earlier is not None and earlier is not each.status:
+                found[each] = earlier
+            if earlier is HelmStatus.UNINSTALLING or (earlier is None and each.status is HelmStatus.SUPERSEDED):
+                unclear.remove(each.helm_release)
+        return tuple(
+            replace(each, earlier_status=found[each]) if found and each in found else each for each in revisions
+        )
+
+    async def _earlier_status(self, namespace: str, revision: Revision) -> HelmStatus | None:
+        if revision.stored in self._earlier:
+            return self._earlier[revision.stored]
+        path = secrets_path(namespace, f"sh.helm.release.v1.{revision.helm_release}.v{revision.revision}")
+        try:
+            secret = await self._client.get(path, impersonate=plan.deployer_user(namespace))
+            text = (secret.get("data") or {}).get("release", "")
+            await make_room(_unpacked_size(text))
+            status = await asyncio.to_thread(_earlier_status, text)
+        except (GoneError, AttributeError, KeyError, TypeError, ValueError, zlib.error):
+            status = None
+        self._earlier[revision.stored] = status
+        return status
 
     def last_listed_version(self, namespace: str, helm_release: str) -> str:
         """The resourceVersion of the last fresh list of a namespace.
@@ -231,6 +271,16 @@ def _unpacked(text: str) -> dict[str, Any]:
         msg = "it is not a JSON object"
         raise TypeError(msg)
     return release
+
+
+def _earlier_status(text: str) -> HelmStatus | None:
+    """Whether Helm began to uninstall a stored revision, or never completed it. Raises like ``_unpacked``."""
+    info = _unpacked(text)["info"]
+    # Helm writes a time that is not set as an empty string, or as the year 1.
+    if not (info.get("deleted") or "0001").startswith("0001"):
+        return HelmStatus.UNINSTALLING
+    description = info.get("description") or ""
+    return HelmStatus.FAILED if description == _ABANDONED or _INCOMPLETE.match(description) else None
 
 
 def _recorded(text: str, uid: str) -> Recorded:

@@ -122,6 +122,8 @@ class Revision:
     """The tool that applied it, without its repository; None for Helm."""
     artifact: str = ""
     """First 40 hexadecimal digits of the digest that was pinned in the tool's object."""
+    earlier_status: HelmStatus | None = field(default=None, compare=False, kw_only=True)
+    """``failed`` or ``uninstalling``, if ``status`` hides that. Only read back to the revision that runs."""
 
 
 @dataclass(frozen=True, slots=True)
