@@ -795,6 +795,10 @@ class Environment(Versioned):
         """What runs of ``application`` in the selected cluster."""
         return next((row for row in self.targets if row.application == application), None)
 
+    def targets_of(self: Self, application: str) -> tuple[TargetStatus, ...]:
+        """What runs of ``application`` in all clusters, whichever is selected. They differ while it is rolled out."""
+        return tuple(row for row in self.status.targets if row.application == application)
+
     def is_unknown(self: Self, application: str) -> bool:
         """Whether it is not known what runs of ``application``, because it was deployed after the restored backup."""
         return any(each.application == application for each in self.status.unknown_targets or ())

@@ -148,7 +148,7 @@ def revert(app: App, *, environment: str, application: str | None, yes: bool) ->
         name = records[row.namespace, row.application]
         if name is None:
             created, result = ensure_promotion(
-                app, _running(current, row.application), environment, None, Action.DEPLOY
+                app, _running(current.in_cluster_of(row), row.application), environment, None, Action.DEPLOY
             )
             output.show_object(app, created, PROMOTION.plural, f"{result}: it reverts the drift of {row.application}")
             continue
@@ -199,10 +199,9 @@ def _only_known_to_gates(app: App, environment: Environment, application: str | 
 
 
 def _running(environment: Environment, application: str) -> str:
-    """The release that was last promoted. Raises CliError if unknown."""
-    for target in environment.status.targets:
-        if target.application == application:
-            return target.release
+    """The release that was last promoted to the selected cluster. Raises CliError if unknown."""
+    if (target := environment.target_of(application)) is not None:
+        return target.release
     msg = f"{environment.metadata.name} does not record which release of {application} was last promoted: promote one"
     raise CliError(msg)
 

@@ -3,8 +3,9 @@
 import base64
 import binascii
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import product
 from typing import Any
 
 import click
@@ -68,8 +69,8 @@ def values_of(app: App, release: Release, environment: Environment, root: str) -
 
 
 def running_release(app: App, environment: Environment, application: str) -> Release | None:
-    """The running release; None if none is running, or if it was deleted."""
-    row = next((t for t in environment.status.targets if t.application == application), None)
+    """The release that runs in the selected cluster; None if none is running, or if it was deleted."""
+    row = environment.target_of(application)
     if row is None:
         return None
     try:
@@ -186,7 +187,8 @@ def compare(app: App, *, first: str, second: str, application: str | None, relea
     """Compare two environments: what runs there, and with which values.
 
     Versions, charts and images that run are compared, and the values that a plan would have now. Where nothing runs,
-    the release that runs in the other one is taken. Values of Secrets are shown as digests.
+    the release that runs in the other one is taken. Values of Secrets are shown as digests. Clusters that run
+    different releases are compared separately.
     """
     sides = get(app, Environment, first), get(app, Environment, second)
     release_object = get(app, Release, release) if release else None
@@ -197,19 +199,43 @@ def compare(app: App, *, first: str, second: str, application: str | None, relea
     if not selected:
         msg = f"{application or 'no application'} runs neither in {first} nor in {second}: name a release (--release)"
         raise CliError(msg)
-    rows = [row for name in selected for row in _application(app, sides, name, release_object, root)]
+    rows = [
+        (clusters, row)
+        for name in selected
+        for clusters, pair in _pairs(sides, name)
+        for row in _application(app, pair, name, release_object, root)
+    ]
     if app.as_data:
-        output.show_data(app, [_contrast_data(*row, first, second) for row in rows])
+        data = [_contrast_data(*row, first, second) | ({"clusters": where} if where else {}) for where, row in rows]
+        output.show_data(app, data)
     elif not rows:
         output.line(f"{first} and {second} do not differ")
     else:
         table = tuple(
-            (name, each.component or "-", each.path or each.what, left, right) for name, each, left, right in rows
+            (f"{name} in {', '.join(where)}" if where else name, each.component or "-", each.path or each.what, *texts)
+            for where, (name, each, *texts) in rows
         )
         output.show_table(output.Table(("application", "component", "what", first, second), table))
 
 
 Row = tuple[str, Difference, str, str]
+
+
+def _pairs(
+    sides: tuple[Environment, Environment], application: str
+) -> Iterator[tuple[list[str], tuple[Environment, Environment]]]:
+    """What has to be compared, with the clusters that it is about; none if they all run the same."""
+    for (left_clusters, left), (right_clusters, right) in product(*(_by_release(side, application) for side in sides)):
+        yield list(dict.fromkeys((*left_clusters, *right_clusters))), (left, right)
+
+
+def _by_release(environment: Environment, application: str) -> list[tuple[list[str], Environment]]:
+    """The clusters that run the same release, with the environment as it concerns the first of them."""
+    groups: dict[str | None, list[Environment]] = {}
+    for each in environment.by_cluster():
+        target = each.target_of(application)
+        groups.setdefault(target.digest if target else None, []).append(each)
+    return [([each.cluster for each in group] if len(groups) > 1 else [], group[0]) for group in groups.values()]
 
 
 def _application(
@@ -218,7 +244,7 @@ def _application(
     running = [running_release(app, side, application) for side in sides]
     releases = [release or running[0] or running[1], release or running[1] or running[0]]
     values = [
-        values_of(app, resolved, side, root) if resolved is not None else None
+        values_of(app, resolved, side.in_all_clusters(), root) if resolved is not None else None
         for resolved, side in zip(releases, sides, strict=True)
     ]
     left, right = (_side(app, side, application, side_values) for side, side_values in zip(sides, values, strict=True))
@@ -237,7 +263,7 @@ def _application(
 
 
 def _side(app: App, environment: Environment, application: str, resolved: ValuesOf | None) -> Side:
-    target = next((t for t in environment.status.targets if t.application == application), None)
+    target = environment.target_of(application)
     plan = None
     if target is not None:
         try:

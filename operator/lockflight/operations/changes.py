@@ -81,7 +81,7 @@ def strategy_of_helm(app: Session, release: Release, target: Environment) -> Str
     application = release.spec.application
     if release.spec.irreversible():
         return None
-    if not any(running.application == application for running in target.status.targets):
+    if not target.targets_of(application):
         return Strategy.UNINSTALL
     with suppress(ForbiddenError):
         if why_no_way_back(app, target, application) is not None:
@@ -108,7 +108,7 @@ def rollback_plan(strategy: str, steps: Sequence[str]) -> dict[str, Any]:
 
 def draft(release: Release, target: Environment, standard: str | None = None) -> dict[str, Any]:
     """The part of a change's spec that follows from the release. ``standard`` names a StandardChange."""
-    runs = any(row.application == release.spec.application for row in target.status.targets)
+    runs = bool(target.targets_of(release.spec.application))
     irreversible = bool(release.spec.irreversible())
     return draft_change(
         release, target.metadata.name, None, first=not runs, irreversible=irreversible, pattern=standard

@@ -40,7 +40,7 @@ def still_runs(
     """Whether nothing has replaced, damaged, or removed what a successful promotion deployed."""
     if any(_came_after(peer, promotion, application) for peer in peers):
         return False
-    running = [target for target in environment.status.targets if target.application == application]
+    running = environment.targets_of(application)
     if any(target.promotion_uid == promotion.metadata.uid for target in running):
         return True
     # The environment's status is updated after the promotion's, so a newer promotion determines what runs.

@@ -52,7 +52,7 @@ class Emergency:
 
 def drafted_rollback_plan(release: Release, target: Environment) -> RollbackPlan | None:
     """How to roll a deployment back; None if a person has to describe it."""
-    first = not any(row.application == release.spec.application for row in target.status.targets)
+    first = not target.targets_of(release.spec.application)
     irreversible = any(not part.reversible for part in release.spec.parts())
     return draft_rollback_plan(release, first=first, irreversible=irreversible)
 

@@ -140,13 +140,12 @@ def refuse_closed_way(app: Session, target: Environment, running: TargetStatus, 
 
 def why_no_way_back(app: Session, target: Environment, application: str) -> str | None:
     """Why a deployment that fails could not return to what was last verified; None if it could."""
-    shown = next((each for each in target.status.targets if each.application == application), None)
-    if shown is None:
-        return None
-    history = _history(app, target, shown)
-    last_verified = next(iter(history.verified_releases()), None)
-    way = way_back(history, last_verified)
-    return way.obstacle if way.irreversible is not None or way.has_gap else None
+    for shown in {each.promotion_uid: each for each in target.targets_of(application)}.values():
+        history = _history(app, target, shown)
+        way = way_back(history, next(iter(history.verified_releases()), None))
+        if way.irreversible is not None or way.has_gap:
+            return way.obstacle
+    return None
 
 
 def _history(app: Session, target: Environment, running: TargetStatus) -> TargetHistory:

@@ -114,7 +114,7 @@ def snapshot_of(objects: StackObjects, release: Release, environment: str) -> Sn
 
 def basis_of(app: PageSession, release: Release, target: Environment, changes: Sequence[ChangeRequest] = ()) -> object:
     """What is deployed, what it replaces, under which rules and plans, and the objects of the dry run."""
-    running = [t for t in target.status.targets if t.application == release.spec.application]
+    running = target.targets_of(release.spec.application)
     return [
         [release.metadata.uid, release.status.digest, target.metadata.uid, as_approved(target).metadata.generation],
         sorted(t.promotion_uid for t in running),

@@ -130,7 +130,7 @@ class StackOffers:
         if release is None or target is None:
             return self._abort(promotion, release)
         application = release.spec.application
-        is_ahead = promotion.spec.action is Action.DEPLOY and _is_newer(release, self._running(target, application))
+        is_ahead = promotion.spec.action is Action.DEPLOY and _is_newer(release, target.targets_of(application))
         return [
             *(self._promote(release, target) if is_ahead else ()),
             *(self._replace(release) if is_ahead else ()),
@@ -178,7 +178,7 @@ class StackOffers:
     def _candidate_before(self, release: Release, target: Environment) -> Release | None:
         """The most advanced of the lower versions that wait for an earlier train."""
         application, now = release.spec.application, self._visit.now
-        releases, running = self._releases[application].values(), self._running(target, application)
+        releases, running = self._releases[application].values(), target.targets_of(application)
         own_train = min(each.production for each in release.status.trains)
         candidates = (
             each
@@ -223,7 +223,7 @@ class StackOffers:
         return [offer] if _HOLD in self._rights else []
 
     def _on_call(self, target: Environment, application: str) -> list[Offer]:
-        environment, running = target.metadata.name, self._running(target, application)
+        environment, running = target.metadata.name, target.targets_of(application)
         releases = self._releases[application].values()
         if len(releases) < 2 or not running or environment not in self._promotes_to:
             return []
@@ -244,8 +244,8 @@ class StackOffers:
 
     def _next_release(self, target: Environment, application: str, releases: Iterable[Release]) -> Release | None:
         """The highest of the releases that runs upstream, if there is an upstream, and is newer than what runs here."""
-        upstream, running = self._upstream[target.metadata.name], self._running(target, application)
-        arrived = {runs.release for environment in upstream for runs in self._running(environment, application)}
+        upstream, running = self._upstream[target.metadata.name], target.targets_of(application)
+        arrived = {runs.release for environment in upstream for runs in environment.targets_of(application)}
         candidates = (r for r in releases if not upstream or r.metadata.name in arrived)
         highest = max(candidates, key=lambda release: version_order(release.spec.version), default=None)
         return highest if highest and _is_newer(highest, running) and not target.spec.retired else None
@@ -254,9 +254,6 @@ class StackOffers:
         stack = self._objects.stack(self._stack)
         fate = stack.fates.of_release(self._stack, release.metadata.name, environment) if stack else None
         return fate is not None and fate.is_taken_back
-
-    def _running(self, environment: Environment, application: str) -> Sequence[TargetStatus]:
-        return [target for target in environment.status.targets if target.application == application]
 
     @cached_property
     def _environments(self) -> dict[str, Environment]:

@@ -1,7 +1,7 @@
 """A change for its approvers: what it would modify, why, how it can be rolled back, and all decisions so far."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, tzinfo
 from itertools import groupby
 
@@ -61,6 +61,8 @@ class EnvironmentDiff:
     """The differences by field, from the change's status."""
     drift: tuple[DriftStatus, ...] = ()
     """How live objects differ from the release that runs there."""
+    by_cluster: Mapping[str, TargetStatus | None] = field(default_factory=dict, kw_only=True)
+    """What runs in each cluster, if they differ. ``running`` is then the release that came last."""
 
     @property
     def secrets(self) -> str | None:
@@ -108,7 +110,8 @@ def change_diff(
     rows = []
     for name in with_all_targets(change).spec.environments:
         plan, environment = plans.get(name), environments.get(name)
-        running = _running(environment, application)
+        targets = environment.targets_of(application) if environment else ()
+        running = max(targets, key=lambda target: target.deployed_at, default=None)
         rows.append(
             EnvironmentDiff(
                 name,
@@ -119,6 +122,7 @@ def change_diff(
                 _plan_of(own_promotions, digest=plan.digest) if plan else None,
                 plan,
                 drift_in(environment, application) if environment else (),
+                by_cluster=_differing_clusters(environment, application) if environment else {},
             )
         )
     gates = _evidence_gates(release, promotions) if release else {}
@@ -139,8 +143,9 @@ def _evidence_gates(release: Release, promotions: Sequence[Promotion]) -> Mappin
     }
 
 
-def _running(environment: Environment | None, application: str) -> TargetStatus | None:
-    return next((t for t in environment.status.targets if t.application == application), None) if environment else None
+def _differing_clusters(environment: Environment, application: str) -> Mapping[str, TargetStatus | None]:
+    targets = {each.cluster: each.target_of(application) for each in environment.by_cluster()}
+    return targets if len({target and target.digest for target in targets.values()}) > 1 else {}
 
 
 def _plan_of(
@@ -397,6 +402,9 @@ def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
     """What the change replaces; empty for an activity and for a bulk change."""
     if change.spec.activity is not None or change.spec.releases is not None:
         return ""
+    if row.by_cluster:
+        versions = {cluster: target.version if target else "nothing" for cluster, target in row.by_cluster.items()}
+        return ", ".join(f"{version} runs in {cluster}" for cluster, version in versions.items())
     return f"{row.running.version} runs there ({row.running.release})" if row.running else "nothing runs there"
 
 
@@ -586,6 +594,7 @@ def _dump(change_diff: ChangeDiff) -> Mapping[str, object]:
 
 def _dump_environment(environment: EnvironmentDiff) -> Mapping[str, object]:
     changes = environment.changes
+    by_cluster = {cluster: _dump_one(target) for cluster, target in environment.by_cluster.items()}
     return {
         "name": environment.name,
         "planDigest": environment.digest,
@@ -594,6 +603,7 @@ def _dump_environment(environment: EnvironmentDiff) -> Mapping[str, object]:
         "immutable": _dump_all(changes.immutable) if changes else [],
         "removals": _dump_all(changes.removals) if changes else [],
         "running": _dump_one(environment.running),
+        **({"runningByCluster": by_cluster} if by_cluster else {}),
         "drift": _dump_all(environment.drift),
         "runningPlan": _dump_one(environment.running_plan),
         "planned": _dump_one(environment.planned),

@@ -357,9 +357,8 @@ def runs_instead(promotion: Promotion, environment: Environment | None) -> str |
     return f"now {', '.join(described)}"
 
 
-def _targets_of(promotion: Promotion, environment: Environment | None) -> list[TargetStatus]:
-    targets = environment.status.targets if environment is not None else ()
-    return [each for each in targets if each.application == promotion.status.application]
+def _targets_of(promotion: Promotion, environment: Environment | None) -> tuple[TargetStatus, ...]:
+    return environment.targets_of(promotion.status.application or "") if environment is not None else ()
 
 
 def describe_watch(watch: WatchStatus) -> str:

@@ -131,7 +131,7 @@ class _Application:
             for each in self._into(entrance)
             if each.spec.action is Action.DEPLOY and _is_open_or_counts(each, entrance)
         }
-        versions = [each.version for each in entrance.environment.status.targets if each.application == application]
+        versions = [each.version for each in entrance.environment.targets_of(application)]
         versions += [each.spec.version for each in self.releases if each.metadata.name in promoted]
         return max(versions, key=version_order, default=None)
 

@@ -23,8 +23,9 @@ from lockflight.api.coverage import (
 from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.git_links import comparison_url, is_same_repository
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.persons import BUILT_IN, fold
-from lockflight.policy.terms.plan import HelmStatus, Plan, Revision
+from lockflight.policy.terms.plan import Plan, Revision
 from lockflight.policy.terms.versions import is_version, version_order
 
 _MAX_RUNNING: Final = 32
@@ -34,7 +35,7 @@ def running_versions(*targets: Iterable[Revision]) -> tuple[str, ...]:
     """The versions that run in these targets, lowest first; empty if nothing known runs in one of them."""
     versions: set[str] = set()
     for revisions in targets:
-        deployed = {r.version.replace("_", "+") for r in revisions if r.status is HelmStatus.DEPLOYED}
+        deployed = {r.version.replace("_", "+") for r in running_revisions(revisions)}
         known = set(filter(is_version, deployed))
         if not known:
             return ()

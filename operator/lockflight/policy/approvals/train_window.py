@@ -150,8 +150,7 @@ def _takes_train(
     if spec.type is not ChangeType.NORMAL or spec.hotfix is not None or spec.removes or not spec.release:
         return False
     # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
-    targets = environment.status.targets if environment.metadata.name == effective.name else ()
-    running = [each for each in targets if each.application == release.spec.application]
+    running = environment.targets_of(release.spec.application) if environment.metadata.name == effective.name else ()
     routes = effective.spec.routes.enabled if effective.spec.routes else ()
     asks_for_values = release.spec.type is ReleaseType.CONFIG and RouteKind.VALUES in routes and spec.replaces is None
     if asks_for_values and without_config(release.spec.version) in {without_config(each.version) for each in running}:

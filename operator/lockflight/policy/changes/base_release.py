@@ -4,7 +4,8 @@ from collections.abc import Iterable, Iterator
 
 from lockflight.api.release import Release
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.versions import is_version, version_order
 
 
@@ -42,7 +43,7 @@ def _what_runs_instead(s: Snapshot, base: Release, hotfix: Release) -> str | Non
     if runs_in_any_cluster(s, (base, hotfix)):
         return None
     expected = {short_digest(each.status.digest) for each in (base, hotfix) if each.status.digest is not None}
-    deployed = [each for each in s.revisions if each.status is HelmStatus.DEPLOYED]
+    deployed = running_revisions(s.revisions)
     if not deployed:
         return "nothing"
     unexpected = sorted({each.version or "something else" for each in deployed if each.release_digest not in expected})
@@ -88,8 +89,9 @@ def has_reached_production(s: Snapshot, release: Release) -> bool:
 def is_overtaken(release: Release, environment: str, revisions: Iterable[Revision]) -> bool:
     """Return whether a target went on to a higher version without having had the release."""
     own = version_order(release.spec.version)
-    labeled = [(each.status, (each.version or "").replace("_", "+")) for each in revisions]
-    known = [(status, version_order(version)) for status, version in labeled if is_version(version)]
+    history = tuple(revisions)
+    labels = {each: (each.version or "").replace("_", "+") for each in history}
+    known = {each: version_order(label) for each, label in labels.items() if is_version(label)}
     has_passage = any(each.name == environment for each in release.status.environments)
-    was_there = has_passage or any(version == own for _, version in known)
-    return not was_there and any(status is HelmStatus.DEPLOYED and version > own for status, version in known)
+    was_there = has_passage or own in known.values()
+    return not was_there and any(known.get(each, own) > own for each in running_revisions(history))

@@ -15,8 +15,9 @@ from lockflight.policy.environments.waves import is_between_clusters
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.gate_traits import gates_where
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.internal_errors import internal_error_of
-from lockflight.policy.terms.plan import HelmStatus, Plan, short_digest
+from lockflight.policy.terms.plan import Plan, short_digest
 from lockflight.policy.terms.versions import version_order
 
 _OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
@@ -68,7 +69,7 @@ def redeploys_current_release(s: Snapshot) -> bool:
     if s.release is None or not s.release.status.digest or s.promotion.spec.action is not Action.DEPLOY:
         return False
     digest = s.release.status.digest
-    deployed = [r for r in s.revisions if r.status is HelmStatus.DEPLOYED and r.promotion_uid]
+    deployed = [r for r in running_revisions(s.revisions) if r.promotion_uid]
     if any(r.release_digest != short_digest(digest) for r in deployed):
         return False
     target = s.environment.target_of(s.release.spec.application) if s.environment is not None else None

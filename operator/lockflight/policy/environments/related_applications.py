@@ -10,6 +10,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Beside, Release
 from lockflight.policy.environments.revisions import newest_revision
 from lockflight.policy.snapshot import ApplicationReleases, RelatedApplication, TargetPromotions
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, Revision
 
 MAX_NEIGHBORS = 64
@@ -40,6 +41,7 @@ def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> Relate
     result = RelatedApplication(
         query.application, executing_promotion=at_work.metadata.name if at_work else "", pending_releases=coming
     )
+    revisions = tuple(revisions)
     installed = _installed_revisions(query, releases, revisions)
     if not installed:
         return result
@@ -50,10 +52,8 @@ def find_neighbor(query: NeighborQuery, revisions: Iterable[Revision]) -> Relate
     digests = {each.release_digest for each in installed}
     if len(digests) > 1:
         return replace(result, problem=f"{len(digests)} of its releases are partly deployed: promote one of them again")
-    verified = all(
-        each.status is HelmStatus.DEPLOYED and _verified(each, query.environment, visits, releases)
-        for each in installed
-    )
+    running = running_revisions(revisions)
+    verified = all(each in running and _verified(each, query.environment, visits, releases) for each in installed)
     return replace(result, release=releases.by_digest[digests.pop()], verified=verified)
 
 

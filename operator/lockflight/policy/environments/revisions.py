@@ -12,6 +12,7 @@ from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, RemovedHelmRelease, Revision, short_digest
 from lockflight.policy.terms.verdicts import format_utc
 
@@ -100,10 +101,8 @@ def newest_revision(revisions: tuple[Revision, ...], helm_release: str) -> Revis
 
 def is_deployed(plan: Plan, revisions: tuple[Revision, ...]) -> bool:
     """Whether exactly this plan runs already."""
-    newest = (newest_revision(revisions, component.helm_release) for component in plan.components)
-    return all(
-        r is not None and r.status is HelmStatus.DEPLOYED and r.plan == short_digest(plan.digest) for r in newest
-    )
+    settled = (settled_revision(revisions, component.helm_release) for component in plan.components)
+    return all(each is not None and each.plan == short_digest(plan.digest) for each in settled)
 
 
 # Removal of an application.

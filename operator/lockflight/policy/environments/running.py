@@ -9,9 +9,8 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
-from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
-
-_KEPT = (HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED)
+from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
+from lockflight.policy.terms.plan import Revision, short_digest
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +43,7 @@ class TargetHistory:
 
     def is_verified(self, revision: Revision) -> bool:
         """Whether a revision was verified here, according to its promotion or, if that was deleted, its release."""
-        if revision.status not in _KEPT:
+        if not is_complete(revision):
             return False
         promotion = self.promotions.by_uid.get(revision.promotion_uid)
         if promotion is not None:
@@ -59,17 +58,12 @@ class TargetHistory:
 
     def running(self, unverified: Collection[str] = ()) -> tuple[RunningComponent, ...]:
         """What Lockflight has deployed of each component. ``unverified``: UIDs of promotions that have just failed."""
-        deployed = _newest_of_each(each for each in self.revisions if each.status is HelmStatus.DEPLOYED)
-        own = (each for each in deployed if each.promotion_uid)
+        own = (each for each in running_revisions(self.revisions) if each.promotion_uid)
         return tuple(self._component(each, has_failed=each.promotion_uid in unverified) for each in own)[:MAX_RUNNING]
 
     def in_place(self, helm_release: str) -> tuple[Revision, ...]:
         """The revisions whose objects may be live, oldest first. One that has failed may have stopped anywhere."""
-        own = sorted((each for each in self.revisions if each.helm_release == helm_release), key=lambda r: r.revision)
-        deployed = [each.revision for each in own if each.status is HelmStatus.DEPLOYED]
-        # A failed rollback supersedes the revision that it was to replace.
-        replaced = [each.revision for each in own if each.version != own[-1].version]
-        return tuple(each for each in own if each.revision >= max(deployed or replaced, default=0))
+        return revisions_since_complete(self.revisions, helm_release)
 
     def _component(self, revision: Revision, *, has_failed: bool) -> RunningComponent:
         release = next(iter(self.releases.by_labels.get((revision.version, revision.release_digest), ())), None)
@@ -92,7 +86,7 @@ class TargetHistory:
         """The versions that run, even partly. After a removal, the one that ran last."""
         labeled = _newest_of_each(each for each in self.revisions if each.version)
         if labeled:
-            deployed = (each for each in self.revisions if each.version and each.status is HelmStatus.DEPLOYED)
+            deployed = (each for each in running_revisions(self.revisions) if each.version)
             return frozenset(each.version.replace("_", "+") for each in (*labeled, *deployed))
         last = self.last_change()
         release = self.releases.get(last.spec.release_ref.name) if last is not None else None

@@ -13,6 +13,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.api.running import RunningComponent
 from lockflight.policy.environments.running import is_mixed
 from lockflight.policy.snapshot import ApplicationReleases
+from lockflight.policy.terms.helm_history import is_complete, settled_revision
 from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, short_digest, version_label
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
@@ -394,12 +395,9 @@ def baselines(
         last_promoted_revision = ([r for r in labeled if r.revision in promoted.get(name, ())] or labeled)[-1]
         if name in replacing and newest == last_promoted_revision:
             unfinished.append(name)
-        elif newest.status is HelmStatus.DEPLOYED:
+        elif settled_revision(history, name) is not None:
             result.append(Baseline(newest, last_promoted_revision))
-        elif last_promoted_revision != newest and last_promoted_revision.status in (
-            HelmStatus.DEPLOYED,
-            HelmStatus.SUPERSEDED,
-        ):
+        elif last_promoted_revision != newest and is_complete(last_promoted_revision):
             # A later Helm action failed, so the promoted revision is still the baseline.
             result.append(Baseline(last_promoted_revision, last_promoted_revision))
         else:

@@ -19,7 +19,7 @@ from lockflight.api.environment import Environment, RemovedTarget, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watching
-from lockflight.policy.environments.revisions import newest_revision, revision_is_verified
+from lockflight.policy.environments.revisions import revision_is_verified
 from lockflight.policy.environments.targets import (
     execution_order,
     promoted_application,
@@ -30,7 +30,8 @@ from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.difference import compare_with_plan
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.digests import canonical_digest
-from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, short_digest
+from lockflight.policy.terms.helm_history import settled_revision
+from lockflight.policy.terms.plan import Plan, PlanProblem, Revision, short_digest
 
 T = TypeVar("T")
 
@@ -291,17 +292,16 @@ def _is_done(s: Snapshot, digest: str) -> bool:
         return False
     if s.promotion.spec.action is Action.DEPLOY and _may_have_old_secrets(s, s.plan):
         return False
-    newest = [newest_revision(s.revisions, name) for name in s.release.spec.helm_releases()]
+    settled = [settled_revision(s.revisions, name) for name in s.release.spec.helm_releases()]
     wanted = short_digest(s.release.status.digest or "")
     return all(
         r is not None
-        and r.status is HelmStatus.DEPLOYED
         and r.release_digest == wanted
         # A rollback restores the configuration of that time, a deployment brings the current one.
         and (r.plan == short_digest(digest) or s.promotion.spec.action is Action.ROLLBACK)
         and revision_is_verified(s, r)
         and not _lacks_watch(s, r)
-        for r in newest
+        for r in settled
     )
 
 

@@ -18,7 +18,8 @@ from lockflight.policy.changes.two_lines import later_migrations, right_to_displ
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import create_release_command, promote_command
-from lockflight.policy.terms.plan import HelmStatus, short_digest, version_label
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import short_digest, version_label
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 from lockflight.policy.terms.versions import version_order
 
@@ -26,8 +27,7 @@ from lockflight.policy.terms.versions import version_order
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/version.md."""
-    deployed = [r for r in inputs.snapshot.revisions if r.status is HelmStatus.DEPLOYED]
-    running = {r.version.replace("_", "+") for r in deployed if r.version}
+    running = {r.version.replace("_", "+") for r in running_revisions(inputs.snapshot.revisions) if r.version}
     irreversible = TargetHistory.of(inputs.snapshot).irreversible_versions()
     try:
         highest = max((*running, *irreversible), key=version_order, default=None)
@@ -148,8 +148,8 @@ def _missing_hotfix(inputs: GateInput) -> Verdict | None:
         (version_label(r.spec.version), short_digest(r.status.digest or ""), hotfix_origin(r, releases))
         for r in inputs.snapshot.running_releases
     ]
-    for running in inputs.snapshot.revisions:
-        if running.status is not HelmStatus.DEPLOYED or not running.version:
+    for running in running_revisions(inputs.snapshot.revisions):
+        if not running.version:
             continue
         hotfixes = [
             hotfix

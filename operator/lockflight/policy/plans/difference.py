@@ -17,8 +17,9 @@ from lockflight.policy.plans.hooks import is_hook, name_of, names_when_rendered_
 from lockflight.policy.plans.stand_ins import CHECKSUM
 from lockflight.policy.plans.whole_difference import MAX_EXCERPT, WholeChange, shortened
 from lockflight.policy.terms.digests import child_path, shorten_path
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.placement import qualified_name
-from lockflight.policy.terms.plan import Footprint, HelmStatus, Plan, Revision
+from lockflight.policy.terms.plan import Footprint, Plan, Revision
 from lockflight.policy.terms.versions import is_same_chart_version, is_version, parse_chart_version, parse_version
 
 _NONE: Final = "nothing"
@@ -282,7 +283,7 @@ def _host_access(old: Mapping[str, Footprint], new: Mapping[str, Footprint]) -> 
 
 def running_version(revisions: Iterable[Revision]) -> str:
     """The highest deployed version; empty if Lockflight deployed nothing or the label is invalid."""
-    labels = {r.version.replace("_", "+") for r in revisions if r.status is HelmStatus.DEPLOYED and r.version}
+    labels = {r.version.replace("_", "+") for r in running_revisions(revisions) if r.version}
     versions = [parse_version(label) for label in labels if is_version(label)]
     return str(max(versions)) if versions else ""
 

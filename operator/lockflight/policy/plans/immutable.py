@@ -16,8 +16,9 @@ from lockflight.api.replacing import (
 from lockflight.policy.plans.approved_objects import ApprovedObjects, Objects, identity_of
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.stand_ins import CHECKSUM
+from lockflight.policy.terms.helm_history import revisions_since_complete, running_revisions
 from lockflight.policy.terms.placement import further_namespace
-from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest
+from lockflight.policy.terms.plan import Revision, short_digest
 from lockflight.policy.terms.versions import version_order
 
 _RBAC: Final = "rbac.authorization.k8s.io"
@@ -66,11 +67,10 @@ def kind_and_name(obj: Manifest) -> str:
 
 
 def revisions_in_place(revisions: Iterable[Revision], helm_release: str) -> tuple[Revision, ...]:
-    """The revisions whose objects may be live: the deployed one, and the last one that failed since."""
-    ended = (r for r in revisions if r.helm_release == helm_release and not r.status.pending)
-    history = sorted(ended, key=lambda r: r.revision)
-    deployed = [r for r in history if r.status is HelmStatus.DEPLOYED]
-    return tuple(dict.fromkeys((*deployed[-1:], *history[-1:])))
+    """The revisions whose objects may be live: the one that runs, and the last one that failed since."""
+    history = revisions_since_complete(revisions, helm_release)
+    ended = [each for each in history if not each.status.pending]
+    return tuple(dict.fromkeys((*running_revisions(history), *ended[-1:])))
 
 
 def expected_objects(

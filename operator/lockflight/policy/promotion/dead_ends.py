@@ -157,8 +157,8 @@ def _advice_for_lower_version(way: Way, higher: Release) -> str:
 
 def _runs_higher_version(way: Way, environment: str) -> bool:
     spec = way.release.spec
-    target = way.environments[environment].target_of(spec.application)
-    return target is not None and version_order(target.version) > version_order(spec.version)
+    targets = way.environments[environment].targets_of(spec.application)
+    return any(version_order(target.version) > version_order(spec.version) for target in targets)
 
 
 def _not_automatic(way: Way, name: str, promote: str) -> DeadEnd | None:

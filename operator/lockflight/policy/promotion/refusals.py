@@ -142,8 +142,7 @@ def _is_next_in_line(s: Snapshot, release: str) -> bool:
 
 
 def _runs_there(s: Snapshot, application: str) -> bool:
-    targets = s.environment.status.targets if s.environment is not None else ()
-    return bool(s.revisions) or any(each.application == application for each in targets)
+    return bool(s.revisions or (s.environment is not None and s.environment.targets_of(application)))
 
 
 def _exceeded_by_plan(change: ChangeRequest) -> Verdict | None:

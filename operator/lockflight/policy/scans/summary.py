@@ -12,14 +12,15 @@ from lockflight.policy.scans.findings import Tally, describe_findings
 from lockflight.policy.scans.judgment import Judgment, ScannedImage, findings_of
 from lockflight.policy.scans.keeping import recorded_scans
 from lockflight.policy.snapshot import ApplicationReleases
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.verdicts import format_utc
 
 
 def running_images(environment: str, revisions: Iterable[Revision], siblings: Mapping[str, Release]) -> set[str] | None:
     """The images of the releases that are deployed according to ``revisions``; None if some are unknown."""
     images: set[str] = set()
-    for digest in {each.release_digest for each in revisions if each.status is HelmStatus.DEPLOYED}:
+    for digest in {each.release_digest for each in running_revisions(revisions)}:
         release = ApplicationReleases.of(siblings).by_digest.get(digest)
         passages = [each for each in release.status.environments if each.name == environment] if release else []
         if not passages or passages[0].verified_at is None:

@@ -12,7 +12,8 @@ from lockflight.api import reasons
 from lockflight.api.common import GROUP, Manifest
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
 from lockflight.policy.access.guard import TargetNamespace, tool_settings
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision, short_digest
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import PlanProblem, Ref, Revision, short_digest
 from lockflight.policy.tools.objects import Site, annotation
 
 STAMP_ANNOTATION: Final = f"{GROUP}/contents"
@@ -42,7 +43,9 @@ class Delivery:
 
 def returns_from_failure(in_effect: Iterable[Revision], digest: str) -> bool:
     """Whether an artifact is that of the deployed revision, and only other artifacts have failed since."""
-    artifacts = [(each.status is HelmStatus.DEPLOYED, each.artifact == short_digest(digest)) for each in in_effect]
+    history = tuple(in_effect)
+    running = running_revisions(history)
+    artifacts = [(each in running, each.artifact == short_digest(digest)) for each in history]
     return (True, True) in artifacts and (False, False) in artifacts
 
 

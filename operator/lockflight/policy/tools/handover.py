@@ -7,6 +7,7 @@ from typing import Any, Final
 from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import FIELD_MANAGERS, ref_of
 from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.terms.helm_history import revisions_since_complete, running_revisions
 from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
 from lockflight.policy.tools.artifact import is_kept
 from lockflight.policy.tools.objects import at
@@ -16,11 +17,10 @@ _WITH_DATA: Final = ("Namespace", "PersistentVolume", "PersistentVolumeClaim")
 
 
 def revisions_in_effect(revisions: Iterable[Revision], helm_release: str) -> tuple[Revision, ...]:
-    """The last deployed revision and those that failed since, oldest first. Any of them may have left something."""
-    own = sorted((r for r in revisions if r.helm_release == helm_release), key=lambda r: r.revision)
-    ended = (HelmStatus.DEPLOYED, HelmStatus.UNINSTALLED)
-    since = max((r.revision for r in own if r.status in ended), default=0)
-    return tuple(r for r in own if r.revision >= since and r.status is not HelmStatus.UNINSTALLED)
+    """The revision that runs and those that failed since, oldest first. Any of them may have left something."""
+    history = revisions_since_complete(revisions, helm_release)
+    removed = max((each.revision for each in history if each.status is HelmStatus.UNINSTALLED), default=0)
+    return tuple(each for each in history if each.revision > removed)
 
 
 def managed_by(live: Manifest, manager: str) -> Sequence[Mapping[str, Any]] | None:
@@ -42,13 +42,15 @@ def managed_by(live: Manifest, manager: str) -> Sequence[Mapping[str, Any]] | No
 def leftovers(before: Iterable[tuple[Revision, Sequence[Manifest]]], now: Sequence[Manifest], target: str) -> list[Ref]:
     """The objects of earlier revisions that ``now`` lacks. A tool only prunes what it has applied successfully."""
     wanted = {_identity(ref_of(obj, target)) for obj in now}
+    records = tuple(before)
+    running = running_revisions(revision for revision, _ in records)
     found = (
         ref_of(obj, target)
-        for revision, objects in before
+        for revision, objects in records
         for obj in objects
         if not is_hook(obj) and not is_kept(obj)
         # After a failure, data is never deleted in passing.
-        if revision.status is HelmStatus.DEPLOYED or obj.get("kind") not in _WITH_DATA
+        if revision in running or obj.get("kind") not in _WITH_DATA
     )
     return [ref for ref in dict.fromkeys(found) if ref.name and _identity(ref) not in wanted]
 

@@ -5,7 +5,8 @@ from typing import Final
 
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.policy.live.manifest_comparison import Difference
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision, short_digest
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import PlanProblem, Ref, Revision, short_digest
 from lockflight.policy.tools.argocd import APPLICATION
 from lockflight.policy.tools.flux import KUSTOMIZATION
 from lockflight.policy.tools.objects import ToolObjects
@@ -15,7 +16,7 @@ _MAX_REVISION: Final = 80
 
 def deploying_tool(in_effect: Sequence[Revision]) -> Tool | None:
     """The tool that has deployed a component; None for Helm, and after a switch that has not succeeded."""
-    if not in_effect or in_effect[0].status is not HelmStatus.DEPLOYED:
+    if not running_revisions(in_effect):
         return None
     return in_effect[0].tool if len({revision.tool for revision in in_effect}) == 1 else None
 

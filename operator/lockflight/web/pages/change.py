@@ -160,8 +160,8 @@ def _promotions(
     names = [
         target.promotion
         for environment in environments
-        for target in environment.status.targets
-        if environment.metadata.name in change.spec.environments and target.application == release.spec.application
+        if environment.metadata.name in change.spec.environments
+        for target in environment.targets_of(release.spec.application)
     ]
     promotions = objects.all(Promotion, (change.metadata.namespace,))
     own = [promotion for promotion in promotions if promotion.spec.release_ref.name == release.metadata.name]

@@ -56,7 +56,8 @@ from lockflight.policy.promotion.obstacles import check_authorized
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, TargetPromotions
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest, stored_in_change, with_version
-from lockflight.policy.terms.plan import HelmStatus, Plan, PlannedComponent, PlanProblem, Revision
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Revision
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob, RenderError
@@ -437,7 +438,7 @@ async def _compare_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
 
 async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
     planned, namespace = assessment.planned, assessment.plan.namespace
-    deployed = {r.helm_release: r for r in sorted(assessment.revisions, key=lambda r: r.revision) if _is_deployed(r)}
+    deployed = {r.helm_release: r for r in running_revisions(assessment.revisions)}
     public = frozenset(chain(_public_values(planned), _values_of_releases(deps, assessment.release)))
     running = await asyncio.gather(*(_read_running(deps, namespace, r, public) for r in deployed.values()))
     rendered = await asyncio.gather(
@@ -483,10 +484,6 @@ def _mask_unknown_lines(readable_lines: frozenset[str], text: str) -> str:
 _HARMLESS: Final = re.compile(
     r"\s*|true|false|null|[0-9]{1,3}|[0-9]{1,5}(m|Mi|Gi|Ki)|[-a-z0-9./:]+@sha256:[0-9a-f]{64}"
 )
-
-
-def _is_deployed(revision: Revision) -> bool:
-    return revision.status is HelmStatus.DEPLOYED
 
 
 async def _render(

@@ -66,8 +66,7 @@ def _promotion(deps: Deps, change: ChangeRequest, release: Release, environment:
     promotion = hypothetical_promotion(change, Ref(name=release.metadata.name), name)
     goes_back = any(
         version_order(target.version) > version_order(release.spec.version)
-        for target in environment.status.targets
-        if target.application == release.spec.application
+        for target in environment.targets_of(release.spec.application)
     )
     if goes_back and not change.spec.removes:
         return promotion.with_fields(spec=promotion.spec.with_fields(action=Action.ROLLBACK))

@@ -34,7 +34,8 @@ from lockflight.policy.snapshot import (
     Snapshot,
     TargetPromotions,
 )
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.gather.rule_lookup import calendar_of, change_systems_of, standard_change_of, untracked_uses_of
@@ -408,7 +409,7 @@ def releases_in_production(
     """The releases that are deployed in a target of tier Production."""
     if effective.spec.tier is not Tier.PRODUCTION:
         return ()
-    running = {(r.version, r.release_digest) for r in revisions if r.status is HelmStatus.DEPLOYED}
+    running = {(r.version, r.release_digest) for r in running_revisions(revisions)}
     by_labels = ApplicationReleases.of(snapshot.releases_by_name).by_labels
     return tuple(release for labels in sorted(running) for release in by_labels.get(labels, ()))
 

@@ -16,7 +16,7 @@ from lockflight.policy.environments.revisions import newest_revision
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision, short_digest
+from lockflight.policy.terms.plan import PlanProblem, Ref, Revision, short_digest
 from lockflight.policy.tools.artifact import TOOL_LABELS
 from lockflight.policy.tools.objects import ToolObjects
 from lockflight.ports.deployer import Deployer, RecordIntent, Rollback
@@ -86,9 +86,10 @@ async def halt_tools(deps: Deps, component: Component, returns_to: int = 0) -> s
     Otherwise it would do so whenever it works again, even during a freeze. It may go on applying the deployed revision,
     and ``returns_to``, if a rollback to that one is recorded. Returns what people need to know, if anything.
     """
-    name, allowed = component.helm_release, _deployed_artifacts(component) | {component.revision(returns_to).artifact}
-    if all(revision.status is HelmStatus.DEPLOYED for revision in component.in_effect):
+    if not component.has_unfinished_revision:
         return ""
+    name = component.helm_release
+    allowed = {each.artifact for each in (component.running, component.revision(returns_to)) if each is not None}
     for tool in component.tools:
         product = tool.type.product
         try:
@@ -101,10 +102,6 @@ async def halt_tools(deps: Deps, component: Component, returns_to: int = 0) -> s
             return f"{product} may still apply the failed revision of {name}: {error}"
         return f"{product} no longer applies {name}, until the next promotion"
     return ""
-
-
-def _deployed_artifacts(component: Component) -> set[str]:
-    return {revision.artifact for revision in component.in_effect if revision.status is HelmStatus.DEPLOYED}
 
 
 def _repository_of(deps: Deps, component: Component, revision: Revision) -> str:
@@ -186,11 +183,11 @@ class HelmDeployer:
         observed = [
             (tool, await observe_tool(self._deps, self._component.site(tool))) for tool in self._component.tools
         ]
-        deployed = _deployed_artifacts(self._component)
+        artifact = running.artifact if (running := self._component.running) else None
         return [
             (tool, found)
             for tool, found in observed
-            if not isinstance(found, PlanProblem) and found.pinned and short_digest(found.pinned) in deployed
+            if not isinstance(found, PlanProblem) and found.pinned and short_digest(found.pinned) == artifact
         ]
 
     async def _has_new_revision(self) -> bool:

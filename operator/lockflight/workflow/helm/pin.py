@@ -15,6 +15,7 @@ from lockflight.api.deployer import DeployerType, Tool
 from lockflight.policy.environments.pruning import annotations_to_unspare, metadata_to_spare
 from lockflight.policy.live.facts import FIELD_MANAGERS
 from lockflight.policy.live.ownership import metadata_to_hand_over, owner_of
+from lockflight.policy.terms.helm_history import running_revision
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.policy.tools.central import Delivery, misdirected, nothing_arrived, returns_from_failure
 from lockflight.policy.tools.handover import managed_by, revisions_in_effect
@@ -73,6 +74,16 @@ class Component:
     def in_effect(self) -> tuple[Revision, ...]:
         """The revisions that may have left something in the target."""
         return revisions_in_effect(self.revisions, self.helm_release)
+
+    @property
+    def running(self) -> Revision | None:
+        """The revision that runs."""
+        return running_revision(self.revisions, self.helm_release)
+
+    @property
+    def has_unfinished_revision(self) -> bool:
+        """Whether a revision has failed since the one that runs, or is being applied."""
+        return any(each != self.running for each in self.in_effect)
 
     @property
     def tools(self) -> tuple[Tool, ...]:

@@ -22,7 +22,8 @@ from lockflight.policy.plans.images import images_of
 from lockflight.policy.plans.stand_ins import SecretsRepeatedError, find_unapproved_difference
 from lockflight.policy.plans.values import MergedValues
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import Footprint, HelmStatus, PlannedComponent, PlanProblem, Revision
+from lockflight.policy.terms.helm_history import running_revision
+from lockflight.policy.terms.plan import Footprint, PlannedComponent, PlanProblem, Revision
 from lockflight.policy.tools.leaks import find_leak
 from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.helm import HelmJob, RenderError
@@ -99,12 +100,8 @@ async def limit_secrets(run: PlannedRun, component: PlannedComponent, approved: 
     has_secrets = any(obj.get("kind") == "Secret" for obj in approved.planned)
     if not has_secrets or (standard is not None and "Secret" in standard.spec.pattern.kinds):
         return approved
-    numbers = [
-        r.revision
-        for r in run.revisions
-        if r.helm_release == component.helm_release and r.status is HelmStatus.DEPLOYED
-    ]
-    running = await run.deps.helm.recorded(run.namespace, component.helm_release, max(numbers)) if numbers else None
+    last = running_revision(run.revisions, component.helm_release)
+    running = await run.deps.helm.recorded(run.namespace, last.helm_release, last.revision) if last else None
     secrets = [obj for obj in running.objects if obj.get("kind") == "Secret"] if running is not None else []
     return replace(approved, kept_secrets=secrets)
 
@@ -171,8 +168,7 @@ async def reclaim_fields(
     Fields in ``spec.drift.ignore`` and those of controllers and allowed writers keep their owners. With
     ``keeps_secrets``, so do all keys of Secrets, because no approver has seen them go. Raises PortError.
     """
-    history = [r for r in revisions if r.helm_release == helm_release]
-    last_revision = max((r for r in history if r.status is HelmStatus.DEPLOYED), key=lambda r: r.revision, default=None)
+    last_revision = running_revision(revisions, helm_release)
     if last_revision is None:
         return
     spared = ("Secret",) if keeps_secrets else ()

@@ -32,7 +32,7 @@ from lockflight.policy.plans.data_objects import claim_templates, has_keys, hold
 from lockflight.policy.plans.definitions import DIGEST_LABEL, is_definition
 from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.plans.removals import LiveData, claims_of, is_custom
-from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
+from lockflight.policy.terms.plan import Ref, Revision
 from lockflight.policy.tools.artifact import is_kept
 from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.policy.tools.objects import at
@@ -114,7 +114,7 @@ async def _find_taken(
 async def _new_objects(
     run: Run, component: Component, objects: Mapping[Identity, Manifest], *, also_running: bool
 ) -> list[Manifest]:
-    running = await _versions(run, (each for each in component.in_effect if each.status is HelmStatus.DEPLOYED))
+    running = await _versions(run, filter(None, [component.running]))
     return [obj for key, obj in objects.items() if also_running or key not in running]
 
 

@@ -6,7 +6,8 @@ from lockflight.api.address import namespace_in
 from lockflight.policy.live.facts import is_temporary, ref_of
 from lockflight.policy.live.ownership import created_before, metadata_to_take_over
 from lockflight.policy.plans.difference import join_names
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.helm_history import is_complete
+from lockflight.policy.terms.plan import Revision
 from lockflight.ports.helm import HelmJob
 from lockflight.workflow.helm.live_metadata import edit_metadata
 from lockflight.workflow.helm.pruning import objects_that_stay
@@ -18,8 +19,8 @@ async def take_over_objects(run: PlannedRun, job: HelmJob) -> None:
 
     Only until a revision was deployed: the rollback of a later one would delete what it had taken over.
     """
-    history = {revision.status for revision in run.revisions if revision.helm_release == job.helm_release}
-    if not run.release.spec.take_over or history & {HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED}:
+    history = (revision for revision in run.revisions if revision.helm_release == job.helm_release)
+    if not run.release.spec.take_over or any(map(is_complete, history)):
         return
     refs = [ref_of(obj, run.namespace) for obj in job.approved.planned if not is_temporary(obj)]
     namespace = namespace_in(run.namespace)

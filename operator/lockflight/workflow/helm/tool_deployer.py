@@ -257,7 +257,7 @@ class ToolDeployer:
     async def _check_owners(self, prepared: _Prepared, before: _Records) -> None:
         """Like Helm, overwrite no Secret or other object that belongs to somebody else."""
         namespace = self._component.namespace
-        deployed = (obj for revision, objects in before if revision.status is HelmStatus.DEPLOYED for obj in objects)
+        deployed = (obj for revision, objects in before if revision == self._component.running for obj in objects)
         known = {*(ref_of(obj, namespace) for obj in deployed), *self._component.transfer.taken}
         refs = (ref_of(obj, namespace) for obj in applied_by_lockflight(prepared.revision.objects, self._tool.type))
         with _ending_if_refused():
@@ -282,7 +282,7 @@ class ToolDeployer:
         status, namespace = prepared.status, self._component.namespace
         refs = [ref_of(obj, namespace) for obj in prepared.objects]
         outside = OutsideSteps(self._deps, steps, action, self._component.site(self._tool), prepared.revision)
-        failed = (objects for revision, objects in before if revision.status is not HelmStatus.DEPLOYED)
+        failed = (objects for revision, objects in before if revision != self._component.running)
         await outside.run_pre_hooks(stops_earlier=self._deps.has_helm_steps and any(map(deployment_hooks, failed)))
         await steps.unpin_tools(keep=self._tool)
         await steps.transfer_objects(self._tool.type)
@@ -307,7 +307,7 @@ class ToolDeployer:
 
     async def _clear_failed_jobs(self, steps: Action, live: Sequence[Manifest]) -> None:
         """Delete the Jobs at which an earlier attempt failed, so that they run again."""
-        if all(revision.status is HelmStatus.DEPLOYED for revision in self._component.in_effect):
+        if not self._component.has_unfinished_revision:
             return
         failed = [o for o in live if o.get("kind") == "Job" and self._owns(o) and (n := not_ready(o)) and n.final]
 

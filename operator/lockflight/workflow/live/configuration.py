@@ -28,7 +28,8 @@ from lockflight.policy.environments.waves import promotion_in
 from lockflight.policy.plans.difference import compare_with_plan, join_names
 from lockflight.policy.plans.values import ValuesSourceError, merge_layers
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.plan import Footprint, HelmStatus, PlanProblem, short_digest
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import Footprint, PlanProblem, short_digest
 from lockflight.ports.errors import PortError
 from lockflight.workflow.gather import live_objects
 from lockflight.workflow.gather.definitions import running_with_definitions
@@ -191,7 +192,7 @@ async def _read_running(
     except PortError as error:
         return f"Helm's storage in {target.namespace}: {error}"
     digest = short_digest(target.digest)
-    deployed = [r for r in revisions if r.status is HelmStatus.DEPLOYED and r.release_digest == digest]
+    deployed = [r for r in running_revisions(revisions) if r.release_digest == digest]
     names = {part.helm_release(target.application) for part in release.spec.parts()}
     missing = sorted(names - {revision.helm_release for revision in deployed})
     if missing:

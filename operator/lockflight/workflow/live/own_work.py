@@ -16,15 +16,13 @@ from lockflight.policy.live.expected import ExpectedObject, HelmAction, expected
 from lockflight.policy.live.manifest_comparison import affects_pods
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.immutable import kind_and_name
-from lockflight.policy.terms.plan import HelmStatus
+from lockflight.policy.terms.helm_history import is_complete
 from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.gather.live_objects import promotions_revising, read_application_revisions
 from lockflight.workflow.gather.related_applications import running_targets
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
-
-_COMPLETED = (HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED)
 
 
 def work_stamp(deps: Deps, environment: Environment, target: TargetStatus) -> str | None:
@@ -84,11 +82,11 @@ async def read_expected(
         for component in components:
             name, first = component.helm_release, min(filter(None, (component.revision, *component.numbers)))
             own = (r for r in revisions if r.helm_release == name and r.revision >= first and r.promotion_uid)
-            histories[name] = sorted((r.revision, r.status in _COMPLETED) for r in own) or [(first, True)]
+            histories[name] = sorted((r.revision, is_complete(r)) for r in own) or [(first, True)]
         # A component that a later release has added may have taken objects.
         for name in {c.helm_release for p in later for c in p.status.components} - histories.keys():
             own = (r for r in revisions_in_effect(revisions, name) if r.promotion_uid)
-            added[name] = [(r.revision, r.status in _COMPLETED) for r in own]
+            added[name] = [(r.revision, is_complete(r)) for r in own]
     replaced = unfinished_replacements(started)
     expected: list[ExpectedObject] = []
     others: list[ExpectedObject] = []

@@ -4,7 +4,8 @@ from collections.abc import Sequence
 
 from lockflight.policy.live.facts import is_temporary, ref_of
 from lockflight.policy.plans.versions import describe_versions
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.helm_history import settled_revision
+from lockflight.policy.terms.plan import Revision
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.helm.run import Run
 
@@ -18,8 +19,8 @@ async def describe_what_runs(run: Run) -> str:
         revisions = history.in_place(name)
         if not revisions:
             parts.append(f"{name} is not installed")
-        elif revisions[-1].status is HelmStatus.DEPLOYED:
-            parts.append(f"{name} {_version(revisions[-1])}")
+        elif settled := settled_revision(revisions, name):
+            parts.append(f"{name} {_version(settled)}")
         else:
             parts.append(f"{name} is incomplete ({await _describe_objects(run, revisions)})")
     return ", ".join(parts)

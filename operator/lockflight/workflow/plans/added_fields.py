@@ -10,7 +10,8 @@ from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.plans.data_objects import object_name
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.terms.digests import to_pointer
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import Revision
 from lockflight.ports.errors import PortError
 from lockflight.workflow.plans.writers import read_removed_fields
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck
@@ -34,7 +35,7 @@ async def find_removed_fields(
     if not digest and drift_mode(spec) is not DriftMode.OFF:
         return ()
     names, target = {each.helm_release for each in planned.plan.components}, planned.plan.namespace
-    deployed = tuple(each for each in revisions if each.helm_release in names and each.status is HelmStatus.DEPLOYED)
+    deployed = tuple(each for each in running_revisions(revisions) if each.helm_release in names)
     last, now = planned.field_checks.get(digest), deps.clock.now()
     if last is not None and last.revisions == deployed and last.until is not None and now < last.until:
         return last.removals

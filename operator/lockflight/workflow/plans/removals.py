@@ -18,6 +18,7 @@ from lockflight.policy.plans.approved_objects import Objects
 from lockflight.policy.plans.data_objects import KINDS_WITH_DATA, allowed_deletions
 from lockflight.policy.plans.immutable import revisions_in_place
 from lockflight.policy.plans.removals import InPlace, LiveData, ToApply, Transition, owning_stateful_sets
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck
@@ -68,13 +69,13 @@ def _revisions_to_compare(
 
 async def _read_records(deps: Deps, release: Release, target: str, in_place: Sequence[Revision]) -> list[InPlace]:
     """Without records that cannot be read: Helm cannot delete anything because of them."""
-    deployed = {each.helm_release for each in in_place if each.status is HelmStatus.DEPLOYED}
-    upgraded = deployed & release.spec.helm_releases()
+    running = running_revisions(in_place)
+    upgraded = {each.helm_release for each in running} & release.spec.helm_releases()
     return [
         InPlace(
             recorded.objects,
             by_tool=revision.tool is not None,
-            is_leftover=revision.helm_release in upgraded and revision.status is not HelmStatus.DEPLOYED,
+            is_leftover=revision.helm_release in upgraded and revision not in running,
         )
         for revision in in_place
         if (recorded := await deps.revision_cache.recorded(deps.helm, target, revision)) is not None

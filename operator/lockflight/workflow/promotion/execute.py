@@ -34,7 +34,8 @@ from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.data_objects import allowed_deletions
 from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
-from lockflight.policy.terms.plan import HelmStatus, PlannedComponent, Revision, short_digest
+from lockflight.policy.terms.helm_history import settled_revision
+from lockflight.policy.terms.plan import PlannedComponent, Revision, short_digest
 from lockflight.ports.deployer import Deployer, Rollback
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
@@ -344,8 +345,8 @@ def _deployer_name(run: PlannedRun) -> str:
 
 def _is_deployed(run: PlannedRun, component: PlannedComponent, targets: Mapping[str, Revision | None]) -> bool:
     """Whether Helm's storage shows the wanted revision as deployed."""
-    last_revision = newest_revision(run.revisions, component.helm_release)
-    if last_revision is None or last_revision.status is not HelmStatus.DEPLOYED:
+    last_revision = settled_revision(run.revisions, component.helm_release)
+    if last_revision is None:
         return False
     if run.promotion.spec.action is Action.ROLLBACK:
         target = targets.get(component.helm_release)

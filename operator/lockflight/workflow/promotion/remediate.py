@@ -19,7 +19,8 @@ from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.promotion.canaries.progress import Goal
 from lockflight.policy.promotion.decision import remediation
 from lockflight.policy.records import rollback_entry
-from lockflight.policy.terms.plan import HelmStatus, Plan, Revision, short_digest
+from lockflight.policy.terms.helm_history import settled_revision
+from lockflight.policy.terms.plan import Plan, Revision, short_digest
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmResult
 from lockflight.workflow.audit import trail
@@ -292,7 +293,7 @@ async def _remediate_component(run: Run, row: ComponentStatus, last_revision: Re
     """Back out one component. Returns the problem, or None."""
     revisions = [r for r in run.revisions if r.helm_release == row.helm_release]
     is_earlier_release = bool(last_revision.promotion_uid) and not _made_by_this_promotion(run, last_revision)
-    is_back = is_earlier_release and last_revision.status is HelmStatus.DEPLOYED
+    is_back = is_earlier_release and settled_revision(revisions, row.helm_release) is not None
     if is_back and last_revision.revision in row.numbers:
         if row.state != "RolledBack":
             # Another process has rolled it back, and was stopped before it could write that.
@@ -347,8 +348,9 @@ def _is_left_from_earlier_failure(row: ComponentStatus, revisions: list[Revision
     verified = next((each for each in revisions if each.revision == row.previous_revision), None)
     if verified is None or not last_revision.promotion_uid:
         return False
+    settled = settled_revision(revisions, row.helm_release)
     # A rollback copies the labels of the revision that it returns to.
-    return last_revision.status is not HelmStatus.DEPLOYED or last_revision.promotion_uid != verified.promotion_uid
+    return settled is None or settled.promotion_uid != verified.promotion_uid
 
 
 async def _roll_back(run: Run, status: ComponentStatus) -> HelmResult:

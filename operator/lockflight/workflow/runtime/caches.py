@@ -20,9 +20,9 @@ from lockflight.policy.plans.approved_objects import ApprovedObjects, PackedAppr
 from lockflight.policy.plans.images import PlannedImages
 from lockflight.policy.plans.renderings import Renderings
 from lockflight.policy.plans.stand_ins import NO_STAND_INS, StandIns
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import (
     Footprint,
-    HelmStatus,
     Plan,
     PlannedComponent,
     PlanProblem,
@@ -176,10 +176,7 @@ class RevisionCache:
 
         ``digest_key`` is the one with which plans are compared: the same all the time.
         """
-        deployed: dict[str, Revision] = {}
-        for revision in sorted(revisions, key=lambda r: r.revision):
-            if revision.status is HelmStatus.DEPLOYED:
-                deployed[revision.helm_release] = revision
+        deployed = {each.helm_release: each for each in running_revisions(revisions)}
         try:
             parts = await asyncio.gather(
                 *(self._part(helm, store, namespace, deployed[name], digest_key) for name in sorted(deployed))
