@@ -5,7 +5,7 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta
-from itertools import count
+from itertools import count, product
 from typing import Any, Final
 
 from lockflight.api.common import Tier
@@ -35,6 +35,16 @@ _MIN_NOTICE: Final = timedelta(weeks=2)
 _TUESDAY: Final = 1
 _MAX_APPLICATIONS: Final = 32
 """How many applications one StandardChange can name."""
+_PATTERNS: Final = (
+    ("patch-upgrade", "Patch upgrade", "/image", "Only the image of a patch version changes."),
+    (
+        "small-config",
+        "Small configuration change",
+        "/replicaCount, /replicas, /resources",
+        "Only the capacity changes.",
+    ),
+)
+"""Name, title, the values that may change, and the impact on security of each standard change."""
 _MAX_SUBJECTS: Final = 32
 """How many subjects one entry of ``access`` can name."""
 _ACCESS: Final = {
@@ -282,21 +292,21 @@ def team_subjects(company: Company, team: str, role: str) -> list[dict[str, str]
 def _standard_changes(company: Company, now: datetime) -> list[str]:
     applications = list(dict.fromkeys(name for names in company.teams.values() for name in names))
     texts = []
-    for number, start in enumerate(range(0, len(applications), _MAX_APPLICATIONS), 1):
-        metadata = {"name": "patch-upgrade" if number == 1 else f"patch-upgrade-{number}", "namespace": company.root}
+    starts = enumerate(range(0, len(applications), _MAX_APPLICATIONS), 1)
+    for (number, start), (name, title, values, impact) in product(starts, _PATTERNS):
+        metadata = {"name": name if number == 1 else f"{name}-{number}", "namespace": company.root}
         text = f"""\
 apiVersion: lockflight.dev/v1alpha1
 kind: StandardChange
 metadata: {_flow(metadata)}
 spec:
-  title: Patch upgrade
-  pattern: ## anything beyond this needs a normal change
+  title: {title}
+  pattern: ## at most a patch version; more needs a normal change
     applications: {_flow(applications[start : start + _MAX_APPLICATIONS])}
     environments: [production]
-    versionBump: Patch
-    mayChange: [/image] ## of the Helm values
+    mayChange: [{values}] ## of the Helm values
     kinds: [Deployment]
-  securityImpact: Only the image of a patch version changes.
+  securityImpact: {impact}
   validUntil: "{now.date() + timedelta(days=365)}" ## then the CAB decides again
 """
         texts.append(_commented(text))

@@ -114,7 +114,7 @@ def test_options_reach_the_files_and_names_stay_text(folder: Path) -> None:
         "--root-namespace", "rules",
     )  # fmt: skip
     assert result.exit_code == 0, result.output
-    calendar, *_, production, standard = rules_of(folder)
+    calendar, *_, production, standard, _ = rules_of(folder)
     assert calendar["metadata"]["namespace"] == "rules"
     assert calendar["spec"]["holidays"]["country"] == "NO"
     critical = calendar["spec"]["criticalDates"][0]
@@ -133,7 +133,7 @@ def test_options_reach_the_files_and_names_stay_text(folder: Path) -> None:
 def test_many_applications_share_several_standard_changes(folder: Path) -> None:
     init("--team", "big=" + ",".join(f"app{number}" for number in range(40)))
     patterns = [each["spec"]["pattern"] for each in rules_of(folder) if each["kind"] == "StandardChange"]
-    assert [len(pattern["applications"]) for pattern in patterns] == [32, 8]
+    assert [len(pattern["applications"]) for pattern in patterns] == [32, 32, 8, 8]
 
 
 @pytest.mark.parametrize(
@@ -483,7 +483,7 @@ def test_a_rehearsal_changes_only_dates_and_lists_each_difference(written: Path)
     clock.time = clock.time.replace(month=12, day=27)
     result = run(NoCluster(), "process", "rehearse", "process", clock=clock)
     assert (written / "rules.yaml").read_text() == before
-    (calendar, production), (real_calendar, *_, real_production, _) = parsed(result.stdout), rules_of(written)
+    (calendar, production), (real_calendar, *_, real_production, _, _) = parsed(result.stdout), rules_of(written)
     assert production["spec"] | {"soak": "24h"} == real_production["spec"]
     different = {field for field, value in calendar["spec"].items() if value != real_calendar["spec"][field]}
     assert different == {"movedTrains", "cab", "changeWindows", "criticalDates"}
