@@ -14,6 +14,7 @@ from lockflight.policy.calendar.trains import Trains, trains
 from lockflight.policy.changes.replacement import replaced_by, with_place
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_go_as_standard, how_to_permit, how_to_replace
+from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
@@ -130,4 +131,11 @@ def _lead_time(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, n
     )
     if planned is not None and planned.end <= earliest:
         message += f": its schedule ends before that, so move spec.schedule of {name}"
+    elif inputs.rollback and emergency_terms(inputs.effective.spec.change_control) is not None:
+        command, release = f"lockflight -n {inputs.snapshot.stack}", inputs.release
+        message += (
+            f"; in an incident, run {command} abort {inputs.snapshot.promotion.metadata.name}, then {command} "
+            f"emergency rollback {release.spec.application} --to {release.metadata.name} --env {inputs.effective.name} "
+            "--incident INCIDENT"
+        )
     return waiting(reasons.LEAD_TIME_NOT_MET, message, earliest)

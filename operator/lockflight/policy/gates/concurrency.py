@@ -1,5 +1,6 @@
 """Gate Concurrency: nothing else is being deployed to the target, and no other promotion goes first."""
 
+from collections.abc import Iterable
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -31,6 +32,14 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             reasons.OVERTAKEN,
             f"promotion {fix.metadata.name} has changed {inputs.effective.name} since the watch period failed, so "
             "this rollback would undo that instead",
+        )
+    fix = _deployment_since_request(inputs)
+    if fix is not None:
+        return denied(
+            reasons.OVERTAKEN,
+            f"promotion {fix.metadata.name} has changed {inputs.effective.name} since this rollback was requested, so "
+            f"it would undo that, too: if you want that, run lockflight -n {s.stack} rollback "
+            f"{inputs.release.spec.application} --env {inputs.effective.name}",
         )
     bad_watch = _bad_watch(inputs)
     if bad_watch is not None:
@@ -140,10 +149,20 @@ def _later_deployment(s: Snapshot) -> Promotion | None:
 def _deployment_since_failed_watch(s: Snapshot) -> Promotion | None:
     """For an automatic rollback that still waits, return a promotion that has replaced the unhealthy release."""
     unhealthy = cause_of_rollback(s.promotion, s.other_promotions)
-    if unhealthy is None:
+    return _begun_after(s.other_promotions, execution_order(unhealthy)[0]) if unhealthy is not None else None
+
+
+def _deployment_since_request(inputs: GateInput) -> Promotion | None:
+    """For a rollback under change control, return a deployment that its requester could not know of."""
+    s = inputs.snapshot
+    first_seen = next((entry.at for entry in s.promotion.status.history), None)
+    if not inputs.rollback or inputs.effective.spec.change_control is None or first_seen is None:
         return None
-    since = execution_order(unhealthy)[0]
-    begun = (p for p in s.other_promotions if p.status.execution and p.status.execution.started_at > since)
+    return _begun_after((p for p in s.other_promotions if p.spec.action is Action.DEPLOY), first_seen)
+
+
+def _begun_after(promotions: Iterable[Promotion], since: datetime) -> Promotion | None:
+    begun = (p for p in promotions if p.status.execution and p.status.execution.started_at > since)
     return next((p for p in begun if p.status.phase is not Phase.ROLLED_BACK), None)
 
 
