@@ -5,7 +5,10 @@ from datetime import UTC, datetime
 import pytest
 
 from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.kinds import BY_NAME
 from lockflight.insight.population import RecordedKind, recorded_changes
+from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.delivery import recent_figures
 from tests.stored.fixtures import EVERYTHING, FORMATS
 
 ALWAYS = datetime(2000, 1, 1, tzinfo=UTC), datetime(2999, 1, 1, tzinfo=UTC)
@@ -23,3 +26,32 @@ def test_every_deployment_that_needed_approvals_has_approvers(format_: str) -> N
     ]
     assert changes
     assert [change.row() for change in changes if not change.approvers] == []
+
+
+@pytest.mark.parametrize("format_", FORMATS)
+def test_the_records_give_the_delivery_figures_of_the_objects(format_: str) -> None:
+    counted = 0
+    for stored in (each for each in EVERYTHING if each.format == format_):
+        objects, now = stored["objects"], datetime.fromisoformat(stored["now"])
+        promotions, releases, changes, records = (
+            [BY_NAME[kind].model.model_validate(raw) for raw in objects if raw["kind"] == kind]
+            for kind in ("Promotion", "Release", "ChangeRequest", "AuditRecord")
+        )
+        specs = sorted((each.spec for each in records if each.spec.stack == "payments"), key=lambda spec: spec.sequence)
+        recorded = DeliveryRecords(specs)
+        kept = [
+            each
+            for each in promotions
+            if recorded.archived_before or not (each.status.phase and each.status.phase.final)
+        ]
+        environments = sorted({each.spec.environment_ref.name for each in promotions})
+        of_objects, of_trail = (
+            recent_figures(history.promotions, history.releases, history.changes, environments, now)
+            for history in (
+                DeliveryRecords().history(promotions, releases, changes),
+                recorded.history(kept, releases, ()),
+            )
+        )
+        assert (of_trail, recorded.has_unreadable) == (of_objects, False), stored
+        counted += sum(row.figures.deployments for row in of_trail)
+    assert counted

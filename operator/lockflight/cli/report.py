@@ -25,7 +25,9 @@ from lockflight.insight.documents.cadence import (
     RECENT,
     cadence_document,
     delivery_document,
+    describe_gap,
     figures,
+    first_counted,
     recent_rows,
     verdict,
 )
@@ -34,6 +36,8 @@ from lockflight.insight.documents.release import release_note
 from lockflight.insight.maturity import Maturity, Thresholds, TrainMetrics, maturity
 from lockflight.operations.reports import CHANGE_SIGNATURES, change_document
 from lockflight.operations.reports import material as material
+from lockflight.operations.trail import delivery_records
+from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import past_trains
 from lockflight.policy.delivery import RecentFigures, recent_figures
@@ -144,6 +148,7 @@ report.add_command(environment)
     help="Lowest share of passed environments with an automated check.",
 )  # fmt: skip
 @document_options
+@archive_options
 @root_option
 @command_options
 @pass_app
@@ -158,13 +163,14 @@ def cadence(
     min_automated: float,
     delivery: Delivery,
     root: str,
+    archive: Archive | None = None,
 ) -> None:
     """Assess whether tests are mature enough for a faster release cadence.
 
     Shows for each train: the deployments to production, how many of them failed or were rolled back, emergencies,
     hotfixes, the share of promotions that passed an environment with an automated check, and the median time from the
     creation of a release to production. Below are the delivery figures (DORA) of the last 30 and 90 days, as metrics
-    show them. Deleted promotions are not counted.
+    show them. The figures come from the audit trail. If you may not read it, deleted objects are not counted.
     """
     limits = Thresholds(min_trains, max_failure_rate, max_emergencies, min_automated)
     environments = [e for e in list_all(app, Environment, app.namespace) if e.spec.tier is Tier.PRODUCTION]
@@ -172,23 +178,29 @@ def cadence(
     if not environments and not calendars:
         msg = f"{app.namespace} has no environment of tier Production: name a calendar with --calendar"
         raise CliError(msg)
-    promotions, names = list_all(app, Promotion, app.namespace), [e.metadata.name for e in environments]
-    releases = {r.metadata.name: r for r in list_all(app, Release, app.namespace)}
-    changes = {c.metadata.name: c for c in list_all(app, ChangeRequest, app.namespace)}
-    recent = recent_figures(promotions, releases, changes, names, app.now())
+    recorded, names = delivery_records(app, root, archive), [e.metadata.name for e in environments]
+    stack = app.namespace
+    history = (recorded or DeliveryRecords()).history(
+        list_all(app, Promotion, stack), list_all(app, Release, stack), list_all(app, ChangeRequest, stack)
+    )
+    recent = recent_figures(history.promotions, history.releases, history.changes, names, app.now())
+    trains = _last(app, calendars[0], count) if calendars else ()
+    gap = describe_gap(recorded, first_counted(trains, app.now()))
+    if gap and not app.as_data:
+        output.note(gap)
     if not calendars:
-        _without_trains(app, recent, delivery)
+        _without_trains(app, recent, delivery, gap)
         return
     calendar = calendars[0]
-    metrics = maturity(_last(app, calendar, count), promotions, releases, changes, names, limits)
+    metrics = maturity(trains, history.promotions, history.releases, history.changes, names, limits)
     if delivery.form or delivery.target:
-        cadence_report = cadence_document(app.namespace, calendar, metrics, recent, app.now())
+        cadence_report = cadence_document(stack, calendar, metrics, recent, app.now(), gap=gap)
         deliver(app, cadence_report, delivery, ZoneInfo(calendar.spec.time_zone))
         return
     if app.as_data:
-        output.show_data(app, _data(calendar, metrics, recent, limits))
+        output.show_data(app, _data(calendar, metrics, recent, limits) | _gap_data(gap))
         return
-    output.heading(f"{app.namespace}: calendar {calendar.metadata.namespace}/{calendar.metadata.name}")
+    output.heading(f"{stack}: calendar {calendar.metadata.namespace}/{calendar.metadata.name}")
     output.show_table(output.table(HEADERS, figures(metrics)))
     click.echo()
     output.show_table(output.table(RECENT, recent_rows(recent)))
@@ -196,12 +208,17 @@ def cadence(
     output.line(verdict(calendar, metrics))
 
 
-def _without_trains(app: App, recent: Sequence[RecentFigures], delivery: Delivery) -> None:
+def _gap_data(gap: str) -> dict[str, object]:
+    return {"notCounted": gap} if gap else {}
+
+
+def _without_trains(app: App, recent: Sequence[RecentFigures], delivery: Delivery, gap: str) -> None:
     """Show the delivery figures of a stack that follows no calendar."""
     if delivery.form or delivery.target:
-        deliver(app, delivery_document(app.namespace, recent), delivery, ZoneInfo("UTC"))
+        deliver(app, delivery_document(app.namespace, recent, gap), delivery, ZoneInfo("UTC"))
     elif app.as_data:
-        output.show_data(app, {"calendar": None, "trains": [], "recent": [_recent_data(row) for row in recent]})
+        rows = [_recent_data(row) for row in recent]
+        output.show_data(app, {"calendar": None, "trains": [], "recent": rows, **_gap_data(gap)})
     else:
         output.show_table(output.table(RECENT, recent_rows(recent)))
         output.note("no environment of tier Production follows a ReleaseCalendar: for trains, name one with --calendar")

@@ -5,11 +5,11 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, Final
 
-from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase
+from lockflight.policy.audit.deliveries import is_back_out as is_back_out
 from lockflight.policy.environments.fates import Fate, State
 
 LOCKFLIGHT: Final = "Lockflight"
@@ -20,11 +20,6 @@ def name_in(record: AuditRecord, user: str | None) -> str:
     """What people call a user that a record names. No user, or the operator's service account, is Lockflight."""
     operator = f"system:serviceaccount:{record.metadata.namespace}:lockflight"
     return user if user and user != operator else LOCKFLIGHT
-
-
-def is_back_out(start: AuditRecordSpec) -> bool:
-    """Whether it is a rollback under the change that it reverts, on the approvals of that deployment."""
-    return any(verdict.get("reason") == reasons.BACK_OUT for verdict in start.facts.get("verdicts") or ())
 
 
 class RecordedFates:

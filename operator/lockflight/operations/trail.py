@@ -11,6 +11,7 @@ from pydantic import ValidationError
 from lockflight.adapters.helm_storage import stored
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import STACK_LABEL
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
 from lockflight.api.unreadable import advice, stack_of_record
@@ -25,6 +26,7 @@ from lockflight.operations.objects import first_problem, list_all
 from lockflight.operations.session import Session
 from lockflight.policy.audit.archive import read_record
 from lockflight.policy.audit.chain import Finding, Flaw, Head
+from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.record_comparison import ALL, ActualState, Deployed
 from lockflight.ports.audit import Archive, read_archive, stacks_in_archive
 from lockflight.ports.errors import PortError
@@ -80,11 +82,36 @@ def records(
     return {stack: chain for stack, chain in chains.items() if chain}, findings
 
 
-def _in_cluster(app: Session, root: str) -> tuple[dict[str, list[AuditRecord]], list[Finding]]:
+def delivery_records(app: Session, root: str, archive: Archive | None = None) -> DeliveryRecords | None:
+    """What the trail says about the deliveries of the session's stack; None if the user may not read it.
+
+    Raises CliError.
+    """
+    stack = app.namespace
+    try:
+        chains, unreadable = _in_cluster(app, root, f"{STACK_LABEL}={stack}")
+    except ForbiddenError:
+        if archive is None:
+            return None
+        # Without the latest records, the end of a deployment or its rollback could be missing.
+        raise
+    chain: Sequence[AuditRecord] = chains.get(stack, [])
+    if archive is not None:
+        archived_records, unreadable_there = archived(archive, stack)
+        chain, _ = join_chains(stack, archived_records, chain)
+        unreadable += unreadable_there
+    recorded = DeliveryRecords(record.spec for record in chain)
+    recorded.has_unreadable |= bool(unreadable)
+    return recorded
+
+
+def _in_cluster(
+    app: Session, root: str, selector: str | None = None
+) -> tuple[dict[str, list[AuditRecord]], list[Finding]]:
     chains: dict[str, list[AuditRecord]] = defaultdict(list)
     unreadable: list[Finding] = []
     try:
-        items = app.api.list(AUDIT_RECORD, root)
+        items = app.api.list(AUDIT_RECORD, root, selector)
     except ForbiddenError as error:
         raise ForbiddenError(error.problem, advice="auditors get it with the ClusterRole lockflight-auditor") from error
     for item in items:

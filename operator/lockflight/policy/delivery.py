@@ -1,6 +1,7 @@
 """Delivery figures: how often, how fast, and how well releases reach production (DORA).
 
-The report on release cadence and the metrics use the same functions, so that they agree.
+The report on release cadence and the metrics use the same functions, so that they agree. Their input comes from
+``policy.audit.deliveries``: a field that is used here has to be in its outlines.
 """
 
 from collections.abc import Container, Iterable, Mapping, Sequence
@@ -217,7 +218,9 @@ def _deployment(
     change, release = changes.get(promotion.status.change or ""), releases.get(promotion.spec.release_ref.name)
     failed = promotion.metadata.uid in failures
     source = release.spec.source if release else None
-    created_at = (source.committed_at if source else None) or (release.metadata.creation_timestamp if release else None)
+    created_at = release.metadata.creation_timestamp if release else None
+    was_created_again = created_at is not None and created_at > began
+    created_at = (source.committed_at if source else None) or (None if was_created_again else created_at)
     deployed = promotion.status.deployed_at
     return Deployment(
         promotion=promotion,

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 from pydantic import ValidationError
 
 from lockflight.adapters.api_client import MERGE_PATCH, KubeClient, path_of
-from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.auditrecord import ACTION_LABEL, AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.common import (
@@ -28,15 +28,16 @@ from lockflight.api.common import (
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.kinds import BY_NAME, ENVIRONMENT, LIVING, PROMOTION, Kind
+from lockflight.api.kinds import AUDIT_RECORD, BY_NAME, ENVIRONMENT, LIVING, PROMOTION, Kind
 from lockflight.api.notifier import Notifier
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.schema import METADATA_LIST, TOO_DEEP
 from lockflight.api.standardchange import StandardChange
-from lockflight.api.unreadable import advice
+from lockflight.api.unreadable import advice, stack_of_record
 from lockflight.operations.manifests import edit_patch
+from lockflight.policy.audit.deliveries import DELIVERY_ACTIONS, DeliveryRecords
 from lockflight.policy.terms.rights import APPROVAL_ROLES
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 
@@ -194,6 +195,22 @@ class Person(Rights):
             with suppress(RefusedError):
                 objects.append(_parsed(model, item))
         return objects
+
+    async def delivery_records(self, root: str, stacks: Sequence[str]) -> dict[str, DeliveryRecords]:
+        """What the audit trail says about the deliveries of these stacks. Raises PortError.
+
+        Each list makes the API server go through all records, so there is one for all stacks. No page of it is kept.
+        """
+        by_stack = {stack: DeliveryRecords() for stack in stacks}
+        selector = f"{ACTION_LABEL} in ({','.join(DELIVERY_ACTIONS)})"
+        selector += f",{STACK_LABEL}={stacks[0]}" if len(stacks) == 1 else ""
+        async for item in self._client.all_items(_path(AUDIT_RECORD, root), {"labelSelector": selector}):
+            if (recorded := by_stack.get(stack_of_record(item["metadata"]["name"]))) is not None:
+                try:
+                    recorded.add(_parsed(AuditRecord, item).spec)
+                except RefusedError:
+                    recorded.has_unreadable = True
+        return by_stack
 
     async def bound_namespaces(self, stack: str) -> list[str]:
         """The target namespaces that are bound to a stack. Raises PortError."""

@@ -72,3 +72,9 @@ def test_lead_times_start_at_the_commit() -> None:
     release = release.with_fields(spec=release.spec.with_fields(source=committed))
     (only,) = deployments([went("1.0.0", NOW)], {release.metadata.name: release}, {}, ["production"])
     assert only.lead_time == DAY + hours(1)
+
+
+def test_a_release_that_was_created_again_after_its_deployment_has_no_lead_time() -> None:
+    release = made("1.0.0", NOW + DAY)
+    (deployment,) = deployments([went("1.0.0", NOW)], {release.metadata.name: release}, {}, ["production"])
+    assert deployment.lead_time is None

@@ -6,11 +6,14 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.promotion import Promotion
 from lockflight.insight.views import delivery as view
+from lockflight.policy.audit.chain import AuditEntry, genesis, head_of, next_record
 from lockflight.policy.delivery import Deployment
 from lockflight.ports.errors import UnreachableError
 from lockflight.web.person import Person
+from lockflight.workflow.audit.trail import record_manifest
 from tests.fakes.kube_api import KubeApi
 from tests.unit.web.bank import NOW, ROOT, environment
 from tests.unit.web.conftest import Open
@@ -104,3 +107,30 @@ async def test_without_deployments_there_is_a_sentence_instead_of_empty_charts(a
     found = await text(await opened("jo"), "/delivery?stack=new")
     assert "Nothing was deployed to production in the last 30 days. Show a year" in found
     assert "Better" not in found
+
+
+def recorded_failure(api: KubeApi) -> None:
+    """The records of a failed deployment of cards, whose promotion was deleted."""
+    subject = AuditSubject(kind="Promotion", namespace="cards", name="gone", uid="uid-gone")
+    facts = {"release": "app-0.9.0", "environment": "production", "action": "Deploy", "application": "app"}
+    head = genesis("cards")
+    for action, more in ((AuditAction.APPLIED, {}), (AuditAction.FINISHED, {"phase": "RolledBack"})):
+        spec = next_record("cards", head, AuditEntry(action, subject, facts=facts | more), NOW - timedelta(days=20))
+        api.put(record_manifest(spec, ROOT))
+        head = head_of(spec)
+
+
+async def test_an_auditor_sees_a_deleted_failure_and_others_are_told_what_they_lack(api: KubeApi, opened: Open) -> None:
+    recorded_failure(api)
+    auditor, developer = [await text(await opened(name), "/delivery") for name in ("vera", "jo")]
+    assert ("cards 4 1 " in auditor, "are not counted" in auditor) == (True, False)
+    assert "cards 3 0 " in developer
+    assert "are not counted, because you may not read the audit trail" in developer
+
+
+async def test_a_record_that_cannot_be_read_is_mentioned(api: KubeApi, opened: Open) -> None:
+    recorded_failure(api)
+    record = api.get("AuditRecord", ROOT, "cards-0000000002")
+    record["spec"]["facts"]["phase"] = "OfANewerVersion"
+    api.put(record)
+    assert "cards: Deleted objects may not be counted" in await text(await opened("vera"), "/delivery")

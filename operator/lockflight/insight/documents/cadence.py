@@ -1,29 +1,35 @@
 """The delivery figures of a stack per release train, and whether they justify a faster cadence."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.common import format_duration
-from lockflight.api.releasecalendar import DEFAULT_SPRINTS, Every, ReleaseCalendar, TrainRule
+from lockflight.api.releasecalendar import DEFAULT_SPRINTS, Every, ReleaseCalendar, TrainRule, TrainStatus
 from lockflight.insight.documents.model import Document, Section, document, section, table, text
 from lockflight.insight.maturity import Maturity, TrainMetrics
-from lockflight.policy.delivery import RecentFigures
+from lockflight.policy.audit.deliveries import DeliveryRecords
+from lockflight.policy.delivery import WINDOWS, RecentFigures
 
 HEADERS: Final = ("train", "deployments", "failed", "emergencies", "hotfixes", "automated", "lead time", "rollbacks")
 RECENT: Final = (
     "environment", "last", "deployments", "lead time", "9 of 10 within", "failed", "recovery time", "rework",
 )  # fmt: skip
+WITHOUT_TRAIL: Final = (
+    "Deleted promotions, changes, and releases are not counted, because you may not read the audit trail. The "
+    "operator's metrics count them, and so does an auditor's report."
+)
 
 
-def cadence_document(
+def cadence_document(  # noqa: PLR0913
     stack: str,
     calendar: ReleaseCalendar,
     metrics: Maturity,
     recent: Iterable[RecentFigures],
     now: datetime,
     zone: ZoneInfo | None = None,
+    gap: str = "",
 ) -> Document:
     """One row per train, the figures that metrics show, and the advice. The default ``zone`` is the calendar's."""
     zone = zone or ZoneInfo(calendar.spec.time_zone)
@@ -31,13 +37,38 @@ def cadence_document(
     rows = table([header.capitalize() for header in HEADERS], figures(metrics), "No train has started yet.")
     subtitle = f"Stack {stack}, calendar {name}, as of {now.astimezone(zone):%Y-%m-%d %H:%M %Z}"
     advice = section("Advice", text(verdict(calendar, metrics)))
-    return document("Release cadence", subtitle, section("Trains", rows), recent_section(recent), advice, zone=zone)
+    sections = _not_included(gap), section("Trains", rows), recent_section(recent), advice
+    return document("Release cadence", subtitle, *sections, zone=zone)
 
 
-def delivery_document(stack: str, recent: Iterable[RecentFigures]) -> Document:
+def delivery_document(stack: str, recent: Iterable[RecentFigures], gap: str = "") -> Document:
     """The figures of a stack that follows no calendar, and so has no trains."""
     trains = section("Trains", text("No production environment here follows a release calendar."))
-    return document("Release cadence", f"Stack {stack}", trains, recent_section(recent))
+    return document("Release cadence", f"Stack {stack}", _not_included(gap), trains, recent_section(recent))
+
+
+def describe_gap(recorded: DeliveryRecords | None, since: datetime) -> str:
+    """What the figures of the time after ``since`` may lack; empty if nothing. None: the trail may not be read."""
+    if recorded is None:
+        return WITHOUT_TRAIL
+    if recorded.has_unreadable:
+        return "Deleted objects may not be counted, because some audit records cannot be read: use a newer version."
+    archived_before = recorded.archived_before
+    if archived_before is not None and since < archived_before:
+        return (
+            f"Deleted promotions from before {archived_before:%Y-%m-%d} are not counted, because their audit records "
+            "are archived: run lockflight report cadence with --archive."
+        )
+    return ""
+
+
+def first_counted(trains: Sequence[TrainStatus], now: datetime) -> datetime:
+    """When the longest period of the report begins."""
+    return min([now - max(WINDOWS.values()), *(train.production for train in trains)])
+
+
+def _not_included(gap: str) -> Section | None:
+    return section("Not included", text(gap)) if gap else None
 
 
 def recent_section(recent: Iterable[RecentFigures]) -> Section | None:

@@ -6,7 +6,7 @@ from datetime import datetime, tzinfo
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.auditrecord import AuditRecord
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.common import ChangeType, RoleCount, find
 from lockflight.api.environment import ChangeControl, Environment, Item, TargetStatus
@@ -43,9 +43,10 @@ from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.policy.approvals.evidence import required_evidence
 from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.artifacts.rules import artifact_rules, describe_rule
+from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.delivery import ENDS, End, change_type, failed_deployments
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.environments.fates import Fate
+from lockflight.policy.environments.fates import Fate, Fates
 
 _CARRIED_OUT: Final = (ChangePhase.IMPLEMENT, ChangePhase.REVIEW, ChangePhase.CLOSED)
 
@@ -65,7 +66,6 @@ def environment_history(environment: Environment, m: Material, start: datetime |
         for c in changes_here
         if c.metadata.name in used_changes or any(map(inside, _events(c, m))) or _performed(c, start, end)
     ]
-    unauthorized = [c for c in changes_here if any(inside(row.first_seen) for row in c.status.findings)]
     rules = rules_of_environment(environment, m.records or ())
     in_period = [r for r in m.records or () if inside(r.spec.instant)]
     records = None if m.records is None else [r for r in in_period if _record_is_of(r, name, promotions)]
@@ -79,7 +79,7 @@ def environment_history(environment: Environment, m: Material, start: datetime |
         section("Who has access", _access(environment)),
         section("Running releases", _running(environment)),
         _taken_back(name, m, inside),
-        section("Figures", _figures(promotions, unauthorized, m)),
+        section("Figures", _figures(name, m, inside)),
         section(
             "Deployments", deployments(m, promotions, "Nothing was deployed in this period."), artifacts(promotions)
         ),
@@ -260,13 +260,16 @@ def _drift(environment: Environment) -> tuple[Block | None, Block | None]:
     )
 
 
-def _figures(promotions: Sequence[Promotion], unauthorized: Sequence[ChangeRequest], m: Material) -> Facts:
+def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) -> Facts:
+    own_records = [each.spec for each in m.records or () if each.spec.stack == m.stack]
+    history = DeliveryRecords(own_records).history(m.promotions, m.releases, m.changes)
+    promotions = [p for p in history.promotions if p.spec.environment_ref.name == name and inside(_when(p))]
     started = [p for p in promotions if began(p) is not None]
     types = [change_type(p, m.change(p.status.change)) for p in started]
     actions = [p.spec.action for p in started]
-    changes = {change.metadata.name: change for change in m.changes}
     deployed = [p for p in started if p.spec.action is Action.DEPLOY]
-    failed = failed_deployments(started, changes, m.fates)
+    fates = Fates((*m.environments, *history.releases.values(), *history.promotions))
+    failed = failed_deployments(started, history.changes, fates)
     others = (p.status.phase for p in deployed if p.metadata.uid not in failed)
     ends = [ENDS[phase] for phase in others if phase and phase.final]
     return facts(
@@ -278,8 +281,28 @@ def _figures(promotions: Sequence[Promotion], unauthorized: Sequence[ChangeReque
         ("Removals started", actions.count(Action.REMOVE) or None),
         *((f"Under {kind.value} changes", sum(t is kind for t in types)) for kind in ChangeType),
         ("Ended before they started", sum(_gave_up(p) for p in promotions)),
-        ("Unauthorized changes found", len(unauthorized)),
+        ("Unauthorized changes found", len(_unauthorized(name, m.changes, own_records, inside))),
     )
+
+
+def _unauthorized(
+    name: str,
+    changes: Sequence[ChangeRequest],
+    records: Sequence[AuditRecordSpec],
+    inside: Callable[[datetime | None], bool],
+) -> set[str]:
+    """The UIDs of the changes with findings in the period, also of deleted ones."""
+    findings = (each for each in records if each.action is AuditAction.UNAUTHORIZED)
+    recorded = {
+        each.subject.uid
+        for each in findings
+        if each.facts.get("environment") == name
+        and inside(datetime.fromisoformat(each.facts.get("firstSeen", each.at)))
+    }
+    here = (each for each in changes if name in each.spec.environments)
+    return recorded | {
+        each.metadata.uid for each in here if any(inside(row.first_seen) for row in each.status.findings)
+    }
 
 
 def _gave_up(promotion: Promotion) -> bool:

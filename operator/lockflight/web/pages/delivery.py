@@ -1,8 +1,8 @@
 """The delivery figures (DORA) of one stack, or of all that a person may read."""
 
 import asyncio
-from collections.abc import Sequence
-from dataclasses import dataclass, field
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Final
 
@@ -12,13 +12,15 @@ from lockflight.adapters.api_client import UnauthenticatedError
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Tier
 from lockflight.api.environment import Environment
+from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.insight.documents.cadence import cadence_document
+from lockflight.insight.documents.cadence import WITHOUT_TRAIL, cadence_document, describe_gap, first_counted
 from lockflight.insight.documents.model import Document
 from lockflight.insight.maturity import Thresholds, maturity
 from lockflight.insight.views import delivery as view
 from lockflight.insight.views.board import ordered
+from lockflight.policy.audit.deliveries import DeliveryHistory, DeliveryRecords
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.trains import past_trains
 from lockflight.policy.delivery import deployments, recent_figures, recoveries, rollbacks
@@ -44,6 +46,8 @@ class _Stack:
     is_troubled: bool = False
     """Whether something of it could not be read."""
     cadence: Document | None = None
+    gap: str = ""
+    """Which deleted objects are not counted, although the person may read the audit trail."""
 
 
 async def show(visit: Visit) -> web.Response:
@@ -56,14 +60,21 @@ async def show(visit: Visit) -> web.Response:
     environments = list(dict.fromkeys(each.metadata.name for each in ordered(objects.all(Environment, names))))
     environment = query.get("environment") if query.get("environment") in environments else None
     days = next((days for days in view.PERIODS if str(days) == query.get("days")), _DEFAULT_DAYS)
-    at_once = asyncio.Semaphore(_AT_ONCE)
+    at_once, start = asyncio.Semaphore(_AT_ONCE), now - timedelta(days=days)
+    trail, trail_problem = await _read_trail(visit, names)
 
     async def read(name: str) -> _Stack:
         async with at_once:
-            return await _read(visit, objects, name, environment, with_cadence=is_one and environment is None)
+            recorded = trail.get(name)
+            stack = await _read(
+                visit, objects, name, environment, recorded, with_cadence=is_one and environment is None
+            )
+        # The tiles compare with the period before.
+        gap = describe_gap(recorded, start - timedelta(days=days)) if recorded and stack.is_counted else ""
+        return replace(stack, gap=gap)
 
     stacks = await asyncio.gather(*map(read, names))
-    activity, start = view.combine([stack.activity for stack in stacks]), now - timedelta(days=days)
+    activity = view.combine([stack.activity for stack in stacks])
     columns = view.columns(activity, now, days, visit.zone)
     return visit.page(
         "delivery.html",
@@ -77,6 +88,7 @@ async def show(visit: Visit) -> web.Response:
         days=days,
         start=start,
         stacks=[(stack, stack.activity.between(start)) for stack in stacks],
+        gap=trail_problem or _describe_gaps(stacks),
         total=activity.between(start),
         tiles=view.tiles(activity, now, days),
         columns=columns,
@@ -86,8 +98,35 @@ async def show(visit: Visit) -> web.Response:
     )
 
 
+async def _read_trail(visit: Visit, stacks: Sequence[str]) -> tuple[Mapping[str, DeliveryRecords], str]:
+    """The records by stack, or why there are none. Raises UnauthenticatedError."""
+    try:
+        if not await visit.person.may_list(AUDIT_RECORD.plural, (visit.site.root,)):
+            return {}, WITHOUT_TRAIL
+        return await visit.person.delivery_records(visit.site.root, stacks), ""
+    except UnauthenticatedError:
+        raise
+    except PortError as error:
+        return {}, f"Deleted objects are not counted, because the audit trail cannot be read: {error}."
+
+
+def _describe_gaps(stacks: Sequence[_Stack]) -> str:
+    """The gap of the first stack that has one."""
+    affected = [stack for stack in stacks if stack.gap]
+    if not affected:
+        return ""
+    others = f" Other stacks with such a gap: {len(affected) - 1}." if affected[1:] else ""
+    return f"{affected[0].name}: {affected[0].gap}{others}"
+
+
 async def _read(
-    visit: Visit, objects: ReadableObjects, name: str, environment: str | None, *, with_cadence: bool
+    visit: Visit,
+    objects: ReadableObjects,
+    name: str,
+    environment: str | None,
+    recorded: DeliveryRecords | None,
+    *,
+    with_cadence: bool,
 ) -> _Stack:
     """The deployments of a stack to ``environment``, or to production. Raises only UnauthenticatedError."""
     if not objects.may_list(Environment, name):
@@ -108,14 +147,15 @@ async def _read(
         raise
     except PortError as error:
         return _Stack(name, note=f"its promotions cannot be read: {error}", is_troubled=True)
-    releases = {release.metadata.name: release for release in objects.all(Release, (name,))}
-    changes = {change.metadata.name: change for change in objects.all(ChangeRequest, (name,))}
-    activity = view.Activity(
-        deployments(promotions, releases, changes, chosen),
-        recoveries(promotions, changes, chosen),
-        rollbacks(promotions, changes, chosen),
+    history = (recorded or DeliveryRecords()).history(
+        promotions, objects.all(Release, (name,)), objects.all(ChangeRequest, (name,))
     )
-    cadence = _cadence(visit, objects, name, promotions, chosen) if with_cadence else None
+    activity = view.Activity(
+        deployments(history.promotions, history.releases, history.changes, chosen),
+        recoveries(history.promotions, history.changes, chosen),
+        rollbacks(history.promotions, history.changes, chosen),
+    )
+    cadence = _cadence(visit, objects, name, history, chosen, recorded) if with_cadence else None
     return _Stack(name, view.combine([activity]), is_counted=True, note=gaps, is_troubled=bool(gaps), cadence=cadence)
 
 
@@ -132,7 +172,12 @@ def _gaps(objects: ReadableObjects, stack: str) -> str:
 
 
 def _cadence(
-    visit: Visit, objects: ReadableObjects, stack: str, promotions: Sequence[Promotion], production: Sequence[str]
+    visit: Visit,
+    objects: ReadableObjects,
+    stack: str,
+    history: DeliveryHistory,
+    production: Sequence[str],
+    recorded: DeliveryRecords | None,
 ) -> Document | None:
     """What ``lockflight report cadence`` prints; None without trains."""
     calendars = followed_calendars(objects, visit.site.root, (stack,), (Tier.PRODUCTION,))
@@ -143,8 +188,8 @@ def _cadence(
         return None
     if not trains:
         return None
-    releases = {release.metadata.name: release for release in objects.all(Release, (stack,))}
-    changes = {change.metadata.name: change for change in objects.all(ChangeRequest, (stack,))}
-    recent = recent_figures(promotions, releases, changes, production, visit.now)
-    figures = maturity(trains, promotions, releases, changes, production, Thresholds())
-    return cadence_document(stack, calendars[0], figures, recent, visit.now, visit.zone)
+    recent = recent_figures(history.promotions, history.releases, history.changes, production, visit.now)
+    figures = maturity(trains, history.promotions, history.releases, history.changes, production, Thresholds())
+    # The page itself says so if the trail was not read.
+    gap = describe_gap(recorded, first_counted(trains, visit.now)) if recorded else ""
+    return cadence_document(stack, calendars[0], figures, recent, visit.now, visit.zone, gap)

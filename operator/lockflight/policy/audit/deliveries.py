@@ -1,0 +1,274 @@
+"""What the delivery figures are computed from: the audit trail, so that deleting an object changes none of them.
+
+The records are read back as outlines: objects with only the fields that ``policy.delivery`` looks at. An object in the
+cluster counts only where the trail does not tell: it has not ended, or its records are archived or may not be read.
+"""
+
+import json
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import Any, Final, TypeVar
+
+from lockflight.api import reasons
+from lockflight.api.address import cluster_of
+from lockflight.api.analysis import AnalysisState
+from lockflight.api.auditrecord import AuditAction, AuditRecordSpec
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Tier
+from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.release import Release, ReleaseType
+
+_T = TypeVar("_T", Promotion, Release, ChangeRequest)
+_Facts = Mapping[str, Any]
+
+_LINKS: Final = (AuditAction.ARCHIVED, AuditAction.IMPORTED)
+_OF_PROMOTIONS: Final = (
+    AuditAction.APPLIED,
+    AuditAction.VERIFIED,
+    AuditAction.MEASURED,
+    AuditAction.ROLLED_BACK,
+    AuditAction.FINISHED,
+)
+DELIVERY_ACTIONS: Final = (*_OF_PROMOTIONS, *_LINKS)
+"""Other records need not be read."""
+_AFTER_VERIFICATION: Final = (Phase.AWAITING_SIGN_OFF, Phase.SUCCEEDED)
+
+
+def origin_facts(release: Release) -> dict[str, Any]:
+    """For the record Applied: the type of the release, and when its lead time began."""
+    source = release.spec.source.dump({"committed_at"}) if release.spec.source else {}
+    created_at = release.metadata.creation_timestamp
+    created = {"createdAt": f"{created_at.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"} if created_at else {}
+    return release.spec.dump({"type"}) | source | created
+
+
+def course_facts(promotion: Promotion) -> dict[str, Any]:
+    """For the record Finished: when the promotion reached each stage, and what it left, as in its status."""
+    status = promotion.status
+    of_wave = {"cluster", "state", "plan_digest", "started_at", "deployed_at", "verified_at"}
+    course = status.dump({"application", "deployed_at", "verified_at", "finished_at", "left"})
+    if status.execution is not None:
+        course["execution"] = status.execution.dump({"holder", "fencing", "started_at", "remediation"})
+    if status.authorization is not None:
+        course["authorization"] = status.authorization.dump({"change_type", "incident", "back_out"})
+    course["waves"] = [wave.dump(of_wave) for wave in status.waves]
+    course["verification"] = [check.dump({"name", "state"}) for check in status.verification]
+    return {key: value for key, value in course.items() if value}
+
+
+def is_back_out(start: AuditRecordSpec) -> bool:
+    """Whether it is a rollback under the change that it reverts, on the approvals of that deployment."""
+    return any(verdict.get("reason") == reasons.BACK_OUT for verdict in start.facts.get("verdicts") or ())
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeliveryHistory:
+    """The objects of one stack as ``policy.delivery`` takes them. An outline of a promotion is named by its UID."""
+
+    promotions: Sequence[Promotion]
+    releases: Mapping[str, Release]
+    changes: Mapping[str, ChangeRequest]
+
+
+class DeliveryRecords:
+    """Collects the outlines from the records of one stack, which must be added in the order in which they were sealed.
+
+    The operator keeps them for all stacks, so each is held as JSON, of less than a kilobyte.
+    """
+
+    def __init__(self, records: Iterable[AuditRecordSpec] = (), *, only_production: bool = False) -> None:
+        self._only_production = only_production
+        self._production: set[str] = set()
+        self._promotions: dict[str, str] = {}
+        self._releases: dict[str, str] = {}
+        self._changes: dict[str, str] = {}
+        self._last_change_named: dict[str, str] = {}
+        self._first: tuple[int, datetime] | None = None
+        self._has_link = False
+        self.has_unreadable = False
+        """Whether something was left out, because it is not in a form that this version knows."""
+        for spec in records:
+            self.add(spec)
+
+    @property
+    def archived_before(self) -> datetime | None:
+        """Since when it has the records, if earlier ones are only in the archive."""
+        return self._first[1] if self._has_link and self._first is not None and self._first[0] > 1 else None
+
+    def add(self, spec: AuditRecordSpec) -> None:
+        """Note what a record says. It never raises, because figures must not keep the trail from being written."""
+        self._first = self._first or (spec.sequence, spec.instant)
+        self._has_link |= spec.action in _LINKS
+        try:
+            if spec.subject.kind == "Promotion" and spec.action in _OF_PROMOTIONS:
+                self._add_to_promotion(spec)
+            elif spec.subject.kind == "ChangeRequest" and spec.action is AuditAction.FINISHED:
+                self._add_change(spec)
+        except (AttributeError, KeyError, TypeError):
+            self.has_unreadable = True
+
+    def history(
+        self, promotions: Iterable[Promotion], releases: Iterable[Release], changes: Iterable[ChangeRequest]
+    ) -> DeliveryHistory:
+        """What was recorded, and these objects of the stack where the records do not tell."""
+        changes_by_name = {each.metadata.name: each for each in changes}
+        last_named = self._last_change_named | {name: each.metadata.uid for name, each in changes_by_name.items()}
+        by_uid = {each.metadata.uid: each for each in promotions}
+        for uid, text in self._promotions.items():
+            outline = json.loads(text)
+            status, change_uid = outline["status"], outline.pop("changeUID", None)
+            if change_uid and last_named.get(status.get("change")) != change_uid:
+                # A later change has taken its name.
+                status["change"] = change_uid
+            lacks_start = "execution" in status and "authorization" not in status
+            is_whole = "phase" in status and not lacks_start
+            if (is_whole or uid not in by_uid) and (promotion := self._read(Promotion, outline)):
+                by_uid[uid] = promotion
+        releases_by_name = {each.metadata.name: each for each in releases}
+        for name, text in self._releases.items():
+            recorded = self._read(Release, json.loads(text))
+            if recorded is not None and not _is_same(recorded, releases_by_name.get(name)):
+                releases_by_name[name] = recorded
+        for uid, text in self._changes.items():
+            if change := self._read(ChangeRequest, json.loads(text)):
+                changes_by_name[uid] = change
+        return DeliveryHistory(promotions=tuple(by_uid.values()), releases=releases_by_name, changes=changes_by_name)
+
+    def _read(self, model: type[_T], outline: _Facts) -> _T | None:
+        try:
+            return model.model_validate(outline)
+        except ValueError:
+            self.has_unreadable = True
+            return None
+
+    def _add_to_promotion(self, spec: AuditRecordSpec) -> None:
+        facts, uid = spec.facts, spec.subject.uid
+        if facts.get("tier") == Tier.PRODUCTION:
+            self._production.add(facts["environment"])
+        if self._only_production and facts.get("environment") not in self._production:
+            return
+        if uid not in self._promotions and spec.action not in (AuditAction.APPLIED, AuditAction.FINISHED):
+            return
+        outline = json.loads(self._promotions[uid]) if uid in self._promotions else _promotion(spec)
+        outline["status"] = _with_record(outline["status"], spec)
+        if spec.action is AuditAction.APPLIED:
+            if change_uid := (facts.get("change") or {}).get("uid"):
+                outline["changeUID"] = self._last_change_named[outline["status"].get("change", "")] = change_uid
+            if "version" in facts and "creationTimestamp" not in self._recorded_release(facts["release"]):
+                self._releases[facts["release"]] = json.dumps(_release(spec))
+        self._promotions[uid] = json.dumps(outline)
+
+    def _recorded_release(self, name: str) -> _Facts:
+        """Its metadata. A release that was deleted and created again keeps the time at which it was first deployed."""
+        metadata: _Facts = json.loads(self._releases[name])["metadata"] if name in self._releases else {}
+        return metadata
+
+    def _add_change(self, spec: AuditRecordSpec) -> None:
+        """Of a change, only which of its deployments were rolled back is missing in the records of promotions."""
+        facts, uid = spec.facts, spec.subject.uid
+        uses = [
+            _only(use, "environment", "promotionUID", "planDigest", "at", "rolledBackBy")
+            for use in facts.get("usedBy") or ()
+            if use.get("rolledBackBy")
+        ]
+        if uses:
+            described = _only(facts, "type", "title", "environments") | {"reason": facts["title"]}
+            metadata = {"name": uid, "namespace": spec.stack, "uid": uid}
+            self._changes[uid] = json.dumps({"metadata": metadata, "spec": described, "status": {"usedBy": uses}})
+
+
+def _only(facts: _Facts, *keys: str) -> dict[str, Any]:
+    return {key: facts[key] for key in keys if facts.get(key) is not None}
+
+
+def _is_same(recorded: Release, existing: Release | None) -> bool:
+    """Whether the release in the cluster is the recorded one, as far as the record tells."""
+    return existing is not None and recorded.metadata.creation_timestamp in (None, existing.metadata.creation_timestamp)
+
+
+def _release(start: AuditRecordSpec) -> dict[str, Any]:
+    facts = start.facts
+    origin = facts.get("origin") or {}
+    spec = _only(facts, "application", "version") | _only(origin, "type")
+    if not origin and (facts.get("commit") or {}).get("hotfix"):
+        spec["type"] = ReleaseType.HOTFIX
+    if source := _only(origin, "committedAt"):
+        spec["source"] = source
+    created = {"creationTimestamp": origin["createdAt"]} if "createdAt" in origin else {}
+    return {"metadata": {"name": facts["release"], "namespace": start.stack, **created}, "spec": spec}
+
+
+def _promotion(spec: AuditRecordSpec) -> dict[str, Any]:
+    facts, uid = spec.facts, spec.subject.uid
+    refs = {"releaseRef": {"name": facts["release"]}, "environmentRef": {"name": facts["environment"]}}
+    metadata = {"name": uid, "namespace": spec.stack, "uid": uid}
+    return {"metadata": metadata, "spec": refs | _only(facts, "action"), "status": {}}
+
+
+def _with_record(status: dict[str, Any], spec: AuditRecordSpec) -> dict[str, Any]:
+    """The status of a promotion's outline after one more of its records."""
+    facts = spec.facts
+    status = status | ({"change": facts["changeName"]} if facts.get("changeName") else {})
+    match spec.action:
+        case AuditAction.APPLIED if spec.key and "execution" in status:
+            wave = {"cluster": cluster_of(facts["namespace"]), "state": "Deploying", "startedAt": spec.at}
+            return status | {"waves": [*status.get("waves", ()), wave | _only(facts, "planDigest")]} | _permit(spec)
+        case AuditAction.APPLIED:
+            return {"execution": _execution(facts, spec.at)} | status | _only(facts, "application") | _permit(spec)
+        case AuditAction.VERIFIED if not spec.key:
+            checks = [_only(check, "name", "state") for check in facts.get("verification") or ()]
+            return {"verifiedAt": spec.at, "verification": checks} | status
+        case AuditAction.ROLLED_BACK if "execution" in status:
+            return status | {"execution": status["execution"] | {"remediation": facts["way"]}}
+        case AuditAction.MEASURED if facts.get("period") == "Watch" and facts.get("state") == AnalysisState.FAILED:
+            # A record about its blocked rollback has no times.
+            return status | ({"watch": _only(facts, "state", "until", "finishedAt")} if "until" in facts else {})
+        case AuditAction.FINISHED:
+            parts = [_only(each, "name", "helmRelease", "state", "revision") for each in facts.get("components") or ()]
+            ended = _only(status, "application", "change", "authorization", "watch")
+            course = facts.get("course") or _inferred_course(status, spec)
+            return ended | {"phase": facts["phase"], "components": parts} | course
+    return status
+
+
+def _execution(facts: _Facts, started_at: str) -> dict[str, Any]:
+    return {"holder": facts.get("holder", ""), "fencing": facts.get("fencing", 0), "startedAt": started_at}
+
+
+def _permit(start: AuditRecordSpec) -> dict[str, Any]:
+    """The authorization of a start. The first released versions recorded only its change."""
+    change = start.facts.get("change") or {}
+    inferred = {
+        "changeType": change.get("type"),
+        "incident": change.get("incident"),
+        "backOut": is_back_out(start) or None,
+    }
+    return {"authorization": _only(start.facts.get("authorization") or inferred, "changeType", "incident", "backOut")}
+
+
+def _inferred_course(status: _Facts, end: AuditRecordSpec) -> dict[str, Any]:
+    """The fact ``course`` for a record without it, from the history of phases and from the records before."""
+    facts = end.facts
+    history = [(step["phase"], step["at"]) for step in facts.get("history") or ()]
+    starts = [at for phase, at in history if phase == Phase.DEPLOYING]
+    course: dict[str, Any] = {"finishedAt": history[-1][1] if history else end.at}
+    if not starts and "execution" not in status:
+        return course
+    execution = status.get("execution") or _execution({}, starts[0])
+    course["execution"] = execution | ({"startedAt": starts[0]} if starts else {})
+    states = [each["state"] for each in facts.get("components") or ()]
+    has_stopped = facts["phase"] in (Phase.FAILED, Phase.ABORTED)
+    if has_stopped and "remediation" not in execution and all(state == "Pending" for state in states):
+        course["execution"]["remediation"] = "None"
+    begun = {wave["cluster"]: wave for wave in status.get("waves", ())}
+    course["waves"] = [
+        begun.get(cluster, {}) | {"cluster": cluster, "state": state, "planDigest": facts["planDigest"]}
+        for cluster, state in (facts.get("clusters") or {}).items()
+    ]
+    verified = (at for phase, at in history if phase in _AFTER_VERIFICATION)
+    verified_at = status.get("verifiedAt") or next(verified, None)
+    last_start = max((index for index, (phase, _) in enumerate(history) if phase == Phase.DEPLOYING), default=0)
+    deployed_at = next((at for phase, at in history[last_start:] if phase == Phase.VERIFYING), verified_at)
+    times = _only({"deployedAt": deployed_at, "verifiedAt": verified_at}, "deployedAt", "verifiedAt")
+    return course | times | _only(status, "verification")
