@@ -100,6 +100,7 @@ spec:
                 - Waived
                 - SourceRead
                 - TookEffect
+                - AdverseEvent
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -46,6 +46,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/changes.md",
         "docs/calendar.md",
         "docs/way-back.md",
+        "docs/release-record.md",
         "docs/routes.md",
         "docs/emergencies.md",
         "docs/drift.md",

@@ -1216,6 +1216,19 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              earlierEvents:
+                description: The rejections, failed deployments, and rollbacks from before the change. Later ones are
+                  among knownFailures.
+                properties:
+                  ids:
+                    description: Their IDs.
+                    items:
+                      maxLength: 253
+                      type: string
+                    maxItems: 1024
+                    type: array
+                type: object
+                x-kubernetes-map-type: atomic
               findings:
                 description: Unauthorized modifications that this record covers.
                 items:

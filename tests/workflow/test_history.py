@@ -108,7 +108,7 @@ async def test_another_release_is_not_blamed(fake: FakeWorld) -> None:
     assert to_discuss(await read(fake, "second")) == ()
 
 
-async def test_a_waiting_change_learns_of_a_later_rejection_and_keeps_its_approval(fake: FakeWorld) -> None:
+async def test_a_waiting_change_learns_of_a_later_rejection_and_loses_its_approval(fake: FakeWorld) -> None:
     release = await raised(fake, TWO)
     await fake.approve("first", "bob")
     await fake.change("other", release)
@@ -116,18 +116,19 @@ async def test_a_waiting_change_learns_of_a_later_rejection_and_keeps_its_approv
     await fake.approve("other", "alice", "Rejected", comment="no")
 
     after = await read(fake, "first")
-    assert to_discuss(after)[0].startswith("Rejected by alice: no")
-    assert (after.status.plan_digest, after.status.approvals_summary) == (before.status.plan_digest, "1/2 cab")
+    assert to_discuss(after)[-1].startswith("Rejected by alice: no")
+    assert (before.status.approvals_summary, after.status.approvals_summary) == ("1/2 cab", "0/2 cab")
 
 
 async def test_a_waiting_change_learns_of_a_rejection_that_was_deleted_at_once(fake: FakeWorld) -> None:
     await fake.change("other", await raised(fake))
     await fake.settle()
     await fake.approve("other", "alice", "Rejected", comment="no")
+    await fake.watch()
     await seal_change(fake.process.deps, ChangeRequest.model_validate(await fake.raw("ChangeRequest", "other")))
     await fake.delete("ChangeRequest", "other")
     await fake.restart()
-    assert (await told(fake, "first"))[0].startswith("Rejected by alice: no (the same plan, in change other")
+    assert (await told(fake, "first"))[0].startswith("Rejected by alice: no (in change other")
 
 
 async def test_the_api_server_stores_the_history(world: World) -> None:
@@ -230,9 +231,10 @@ async def test_an_unreadable_trail_is_told_holds_nothing_up_and_is_read_later(
         await fake.change("second", release)
         change = await read(fake, "second")
     assert change.status.phase == "Authorize"
-    assert to_discuss(change) == ("The history is incomplete: the audit trail cannot be read: the archive is down",)
+    assert to_discuss(change)[-1] == "The history is incomplete: the audit trail cannot be read: the archive is down"
     await fake.advance(minutes=10)
-    assert (await told(fake, "second"))[0].startswith(REJECTED)
+    (line,) = await told(fake, "second")
+    assert line.startswith(REJECTED)
 
 
 async def test_a_bulk_change_and_a_change_of_the_stack_know_of_each_other(fake: FakeWorld) -> None:

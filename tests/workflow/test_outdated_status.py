@@ -50,25 +50,36 @@ async def test_soak_time_ends_before_the_release_shows_that_it_was_replaced(fake
 
 
 async def test_a_rejected_sign_off_counts_before_the_release_shows_it(fake: FakeWorld) -> None:
-    await fake.environment("uat", {**UAT, "exit": {"signOffs": [{"role": "business"}]}})
-    await fake.environment("production", {**PRODUCTION, "promotesFrom": ["uat"]})
+    await fake.environment("integration", {**INTEGRATION, "exit": {"signOffs": [{"role": "business"}]}})
+    await fake.environment("uat", {**UAT, "promotesFrom": ["integration"]})
     release = await fake.release("1.0.0")
-    accepted = await fake.promote(release, "uat")
-    await fake.change("chg-1", release)
+    accepted = await fake.promote(release, "integration")
     await fake.settle()
     await fake.sign_off(accepted, "carol")
     await fake.advance(minutes=1)
-    await fake.approve("chg-1")
-    await fake.advance(minutes=1)
-    repeated = await fake.promote(release, "uat", name="again")
+    repeated = await fake.promote(release, "integration", name="again")
     await reconcile_only(fake, repeated)
     await fake.sign_off(repeated, "carol", decision="Rejected")
     await reconcile_only(fake, repeated)
     assert await fake.phase(repeated) == "Rejected"
-    promotion = await fake.promote(release, "production")
+    promotion = await fake.promote(release, "uat")
     await reconcile_only(fake, promotion)
     assert await fake.gate(promotion, "Order") == reasons.UPSTREAM_SIGN_OFF_REJECTED
-    assert await fake.history("production") == []
+    assert await fake.history("uat") == []
+
+
+async def test_a_rejection_voids_the_approval_before_the_change_shows_it(fake: FakeWorld) -> None:
+    await fake.environment("production", PRODUCTION)
+    release = await fake.release("1.0.0")
+    for name in ("chg-1", "other"):
+        await fake.change(name, release)
+    await fake.settle()
+    await fake.approve("chg-1")
+    await fake.settle()
+    await fake.approve("other", "bob", "Rejected")
+    promotion = await fake.promote(release, "production", changeRequestRef={"name": "chg-1"})
+    await reconcile_only(fake, promotion)
+    assert await fake.gate(promotion, "ChangeControl") == reasons.PLAN_CHANGED
 
 
 async def test_a_hotfix_does_not_replace_a_release_that_the_environment_does_not_show_yet(fake: FakeWorld) -> None:

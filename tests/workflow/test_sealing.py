@@ -127,7 +127,12 @@ async def test_a_rejected_change_is_recorded_with_its_end(fake: FakeWorld) -> No
     await fake.settle()
     await fake.approve("chg-1", decision="Rejected")
     await fake.settle()
-    assert sealed(fake)[1:] == [("ReleaseRejected", ANY), ("Refused", "chg-1"), ("Finished", "chg-1")]
+    assert sealed(fake)[1:] == [
+        ("AdverseEvent", ANY),
+        ("ReleaseRejected", ANY),
+        ("Refused", "chg-1"),
+        ("Finished", "chg-1"),
+    ]
     assert fake.records()[-1].spec.facts["phase"] == "Rejected"
 
 

@@ -58,6 +58,7 @@ class AuditAction(StrEnum):
     WAIVED = "Waived"
     SOURCE_READ = "SourceRead"
     TOOK_EFFECT = "TookEffect"
+    ADVERSE_EVENT = "AdverseEvent"
 
 
 class AuditSubject(Schema):

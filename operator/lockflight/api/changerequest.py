@@ -53,7 +53,7 @@ from lockflight.api.common import (
 from lockflight.api.coverage import Coverage
 from lockflight.api.custody import CustodySummary
 from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertRequest, TemporaryAccess
-from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, ReplacedFailure
+from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, EarlierEvents, ReplacedFailure
 from lockflight.api.history import ChangeHistory, ChangeTrain
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
 from lockflight.api.removals import Removals
@@ -611,6 +611,7 @@ class ChangeRequestStatus(Schema):
     known_failures: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_KNOWN_FAILURES)] | None = Field(
         None, description="IDs of all failures that were reported for its releases. A new one voids the approvals."
     )
+    earlier_events: EarlierEvents | None = None
     plans: Annotated[tuple[ChangePlan, ...], Field(max_length=128)] = ()
     plan_digest: Digest | None = Field(None, description="Digest of all plans, to which approvals are bound.")
     covers: Annotated[tuple[Coverage, ...], Field(max_length=128)] = Field(

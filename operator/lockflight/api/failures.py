@@ -20,6 +20,12 @@ class EarlierFailure(Schema):
     comment: Comment | None = Field(None, description="Comment on the failure.")
 
 
+class EarlierEvents(Schema):
+    """The rejections, failed deployments, and rollbacks from before the change. Later ones are among knownFailures."""
+
+    ids: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_KNOWN_FAILURES)] = Field((), description="Their IDs.")
+
+
 class EvidenceFailure(Schema):
     """Evidence that was reported as Failed. It belongs to the release digest, and outlives the Release."""
 

@@ -551,6 +551,22 @@ class Passage(Schema):
         return self.signed_off_at is not None and self.withdrawn is None and self.unhealthy is None
 
 
+class EarlierPassage(Schema):
+    """Proof from the audit trail that a deleted release was verified in an environment."""
+
+    name: ObjectName = Field(description="Name of the environment.")
+    environment_uid: Uid = Field(alias="environmentUID", description="UID of the Environment.")
+    digest: Digest = Field(description="Digest of that release.")
+    deployed_at: Time = Field(description="When its deployment began.")
+    verified_at: Time | None = Field(None, description="When all verifications had passed.")
+    promotion_uid: Uid = Field(alias="promotionUID", description="UID of the Promotion that deployed it.")
+    images: Annotated[tuple[Image, ...], Field(max_length=256)] = Field((), description="Images that were running.")
+
+    def as_passage(self) -> Passage:
+        """The same as a passage that nobody has signed off."""
+        return Passage(**dict(self))
+
+
 _CalendarKey = Annotated[str, Field(max_length=63 + 1 + 253)]
 """namespace/name."""
 
@@ -643,6 +659,9 @@ class ReleaseStatus(Schema):
         None,
         description="The hold of an earlier release of this version. It applies until spec.hold is first edited: "
         "lockflight unhold ends it.",
+    )
+    earlier_passages: Annotated[tuple[EarlierPassage, ...], Field(max_length=32)] | None = Field(
+        None, description="Where a deleted release of this version and digest was verified. Only rollbacks rely on it."
     )
     own_starting_commit_only: bool | None = Field(
         None,

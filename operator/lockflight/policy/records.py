@@ -32,6 +32,7 @@ from lockflight.policy.changes.emergency import open_debts
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.custody.facts import custody_facts
 from lockflight.policy.environments.revisions import with_restored_images
+from lockflight.policy.environments.running import has_left_changes
 from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.environments.waves import clusters_with_release
 from lockflight.policy.scans.judgment import relied_on, started_at
@@ -101,6 +102,7 @@ def _release_facts(release: Release, snapshot: Snapshot) -> dict[str, Any]:
     return {
         "application": release.spec.application,
         "version": release.spec.version,
+        "reversible": not (release.spec.irreversible() or snapshot.promotion.status.irreversible),
         "evidence": _dumped(release.spec.evidence or ()),
         "attested": _dumped(release.status.evidence),
         "replacedFailures": _dumped(replaced_failures(release, snapshot.upstream_promotions)),
@@ -161,6 +163,7 @@ def _finished_entry(promotion: Promotion, phase: Phase) -> AuditEntry:
         "canaries": _dumped(status.canaries or ()),
         "attestations": _dumped(status.attestations),
         "history": _dumped(status.history),
+        "leftChanges": has_left_changes(promotion) if status.execution else None,
         "uncountedSignOffs": [each.index for each in status.uncounted_sign_offs or ()],
         # Otherwise, they are in the Verified record.
         "analyses": None if status.verified_at else _dumped(v.analysis for v in status.verification if v.analysis),

@@ -17,6 +17,7 @@ from lockflight.api.former_arguments import with_former_order
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Release
+from lockflight.api.release_record import AdverseEvent, RecordedPromotion
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
@@ -297,7 +298,7 @@ class Snapshot:
     context: str | None = None
     """The current context of the plan under ``change``: see policy.approvals.context. Only the operator knows it."""
     rejected_changes: tuple[str, ...] = ()
-    """For a standard change: the other changes for this release and environment that somebody has rejected."""
+    """For a standard change: a change for this content and environment that the audit trail shows as rejected."""
     orphaned_promotions: tuple[Promotion, ...] = ()
     """The promotions into this environment whose Release was deleted, of any application."""
     removals: tuple[Removal, ...] | PlanProblem = ()
@@ -315,6 +316,10 @@ class Snapshot:
     """The environments with ``routes`` to which this one leads. In tier Production, at most this one itself."""
     assumes_route: bool = False
     """Only in forecasts: the change that asks for a route gets its approvals."""
+    adverse_events: tuple[AdverseEvent, ...] = ()
+    """Under a change: what stands against the release's digest. Only the operator knows those of deleted objects."""
+    recorded_promotions: tuple[RecordedPromotion, ...] = ()
+    """The latest promotions to the target according to the audit trail. Only the operator knows them."""
 
     @property
     def assumptions(self) -> frozenset[str]:

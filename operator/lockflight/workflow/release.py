@@ -32,6 +32,7 @@ from lockflight.policy.approvals.lasting import (
     recorded_hold,
     with_earlier_failures,
 )
+from lockflight.policy.changes.adverse import standard_objection
 from lockflight.policy.changes.automatic import (
     automatic_promotions,
     draft_change,
@@ -56,6 +57,7 @@ from lockflight.policy.terms.plan import Plan, PlanProblem
 from lockflight.ports.charts import ChartError, combine_errors
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
+from lockflight.workflow.audit.release_record import adverse_events, earlier_passages, seal_adverse_events
 from lockflight.workflow.change.assess import Assessment, assess
 from lockflight.workflow.change.data_obstacles import data_obstacles
 from lockflight.workflow.change.route import with_route
@@ -79,6 +81,7 @@ _NEW_RELEASE_AGE: Final = timedelta(hours=1)
 """Older releases without an open promotion are not checked, because that means rendering charts."""
 _MAX_MESSAGE: Final = 2048
 _MAX_OBSTACLES: Final = 32
+_MAX_ENVIRONMENTS: Final = 32
 
 
 async def set_promotable_condition(
@@ -213,7 +216,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
         await deps.audit.seal(stack, held)
     status, retry_at = await _resolve_charts(deps, release)
     if release.status.digest is None and status.digest is not None:
-        status = await _with_recorded_failures(deps, release.with_fields(status=status))
+        status = await _with_record(deps, release.with_fields(status=status))
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     effective_environments = {name: effective_environment(deps, e) for name, e in environments.items()}
@@ -248,6 +251,7 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     times = (retry_at, route_ends_at, leaves_at, due_by, next_check, await draft_changes(deps, written))
     # Last, because they may need the archive, for which nothing else waits.
     await _record_failures(deps, written)
+    await seal_adverse_events(deps, stack, [release.metadata.name])
     await keep_scans(deps, _latest(deps, written), effective_environments.values())
     await seal_reading(deps, written)
     return min((t for t in times if t is not None), default=None)
@@ -264,9 +268,10 @@ def _open_bulk_changes(deps: Deps, release: Release) -> Iterator[BulkChangeUse]:
             yield BulkChangeUse(name=change.metadata.name, environments=change.spec.environments, used_in=used_in)
 
 
-async def _with_recorded_failures(deps: Deps, release: Release) -> ReleaseStatus:
-    """A new release gets the failures that are on record for its digest, in the same write as that digest."""
-    return with_earlier_failures(release, recorded_failures(await _last_record_of_digest(deps, release))).status
+async def _with_record(deps: Deps, release: Release) -> ReleaseStatus:
+    """A new release gets what is on record for its digest, in the same write as that digest."""
+    status = with_earlier_failures(release, recorded_failures(await _last_record_of_digest(deps, release))).status
+    return status.with_fields(earlier_passages=(await earlier_passages(deps, release))[:_MAX_ENVIRONMENTS] or None)
 
 
 async def _record_failures(deps: Deps, release: Release) -> None:
@@ -500,6 +505,9 @@ async def _matching_standard_change(
     """The first StandardChange, by name, that covers the change."""
     control = effective.spec.change_control
     if control is None or control.standard is None:
+        return None
+    release = assessment.release
+    if standard_objection(await adverse_events(deps, release, None), release, assessment.environment, None):
         return None
     names = {
         s.metadata.name

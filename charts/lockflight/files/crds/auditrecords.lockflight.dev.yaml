@@ -103,6 +103,7 @@ spec:
                 - Waived
                 - SourceRead
                 - TookEffect
+                - AdverseEvent
                 - TakenBack
                 - PutBack
                 - Unauthorised

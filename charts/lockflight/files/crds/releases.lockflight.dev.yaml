@@ -1143,6 +1143,57 @@ spec:
                 - reason
                 type: object
                 x-kubernetes-map-type: atomic
+              earlierPassages:
+                description: Where a deleted release of this version and digest was
+                  verified. Only rollbacks rely on it.
+                items:
+                  description: Proof from the audit trail that a deleted release was
+                    verified in an environment.
+                  properties:
+                    deployedAt:
+                      description: When its deployment began.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    digest:
+                      description: Digest of that release.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    environmentUID:
+                      description: UID of the Environment.
+                      maxLength: 64
+                      type: string
+                    images:
+                      description: Images that were running.
+                      items:
+                        maxLength: 512
+                        minLength: 1
+                        type: string
+                      maxItems: 256
+                      type: array
+                    name:
+                      description: Name of the environment.
+                      maxLength: 253
+                      type: string
+                    promotionUID:
+                      description: UID of the Promotion that deployed it.
+                      maxLength: 64
+                      type: string
+                    verifiedAt:
+                      description: When all verifications had passed.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                  required:
+                  - name
+                  - environmentUID
+                  - digest
+                  - deployedAt
+                  - promotionUID
+                  type: object
+                maxItems: 32
+                type: array
               environments:
                 description: Proof that this release passed an environment. Remains
                   when Promotions are pruned.

@@ -500,6 +500,10 @@ def _what_was_decided(record: AuditRecord) -> str:
             return f"{facts.get('release')}: commit {reading.get('revision')} of {reading.get('repository')}"
         case AuditAction.TOOK_EFFECT:
             return f"version {facts.get('generation')} replaces version {facts.get('replaces')}"
+        case AuditAction.ADVERSE_EVENT:
+            adverse = facts.get("adverseEvent", {})
+            event, places = adverse.get("event", {}), _cell(adverse.get("environments"))
+            return f"{facts.get('release')} in {places}: {event.get('type')}{', lifted' * bool(adverse.get('lifted'))}"
         case AuditAction.RELEASE_REJECTED:
             return f"{facts.get('release')} in {facts.get('environment')}: change {facts.get('changeName')}"
         case AuditAction.REVIEWED:

@@ -10,14 +10,17 @@ from typing import Any, Final
 from lockflight.api.auditrecord import AuditAction, AuditRecordSpec, AuditSubject
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Reason
+from lockflight.api.environment import Environment
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
-from lockflight.api.release import Release
+from lockflight.api.release import EarlierPassage, Release
+from lockflight.api.release_record import RecordedPromotion
 from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
 
 RELEASE_DIGEST_KIND: Final = "ReleaseDigest"
+_MAX_IMAGES: Final = 256
 
 
 def digest_subject(release: Release) -> AuditSubject:
@@ -85,6 +88,23 @@ def with_earlier_failures(release: Release, failures: Iterable[EvidenceFailure])
     earlier = [*(release.status.earlier_failures or ()), *unknown]
     kept = sorted(earlier, key=lambda each: each.replaced_by is None)[-MAX_EARLIER_FAILURES:]
     return release.with_fields(status=release.status.with_fields(earlier_failures=tuple(kept) or None))
+
+
+def earlier_passage(
+    promotion: RecordedPromotion, environment: Environment, start: AuditRecordSpec | None
+) -> EarlierPassage:
+    """The proof of a verified promotion. ``start`` is the record with its plan, if that is still in the cluster."""
+    components = start.facts.get("plan", {}).get("components", ()) if start is not None else ()
+    images = sorted({image for component in components for image in component.get("images", ())})
+    return EarlierPassage(
+        name=promotion.environment,
+        environment_uid=environment.metadata.uid,
+        digest=promotion.release_digest,
+        deployed_at=promotion.started_at,
+        verified_at=promotion.verified_at,
+        promotion_uid=promotion.promotion_uid,
+        images=tuple(images[:_MAX_IMAGES]),
+    )
 
 
 def names_with_hold(release: Release) -> tuple[str, ...]:

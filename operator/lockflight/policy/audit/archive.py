@@ -29,6 +29,7 @@ from lockflight.policy.audit.chain import (
     head_of,
     identity,
 )
+from lockflight.policy.audit.release_records import ReleaseRecords
 
 MOST_KEPT: Final = 16_384
 """The number of identities in an Archived record: about half a megabyte, which fits into etcd."""
@@ -273,6 +274,8 @@ def archived_entry(
         },
         "rules": [{name: getattr(rule, name) for name in SealedRule.__slots__} for rule in rules],
     }
+    if releases := ReleaseRecords(record.spec for record in records).link(last_leaving.spec.sequence):
+        facts["releases"] = releases
     hold = link.hold if link else LegalHold()
     for record in leaves:
         if (later_hold := legal_hold_of(record.spec)) is not None:
@@ -308,9 +311,15 @@ def _identities_to_keep(
     return kept
 
 
-def imported_entry(last: AuditRecord, began: datetime, user: str) -> AuditEntry:
-    """The first audit entry of a chain that continues in another cluster: who imported it, and from which head."""
+def imported_entry(last: AuditRecord, began: datetime, user: str, archived: Iterable[AuditRecord] = ()) -> AuditEntry:
+    """The first audit entry of a chain that continues in another cluster: who imported it, and from which head.
+
+    It takes over what the ``archived`` records say about releases.
+    """
     facts: dict[str, Any] = {"upTo": _place(head_of(last.spec)), "began": f"{began:%Y-%m-%dT%H:%M:%SZ}"}
+    # The person has named the hash of the last one, which covers all of them.
+    if releases := ReleaseRecords(record.spec for record in archived).link(last.spec.sequence):
+        facts["releases"] = releases
     entry = _about(AuditAction.IMPORTED, last, facts)
     return AuditEntry(entry.action, entry.subject, entry.key, by=user, facts=facts)
 

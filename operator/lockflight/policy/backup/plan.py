@@ -283,6 +283,8 @@ class _Planner:
         rows = tuple(map(limited, release.status.environments))
         if rows != release.status.environments:
             manifest["status"]["environments"] = [row.dump() for row in rows]
+        if not all(self._trail.proves(each.as_passage()) for each in release.status.earlier_passages or ()):
+            del manifest["status"]["earlierPassages"]
         for environment, reason in sorted(unsettled.items()):
             self._note(key, f"is on hold, and does not count as having passed {environment}: {reason}")
         if unsettled and not manifest["spec"].get("hold"):

@@ -16,6 +16,7 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.history import EventType
 from lockflight.api.in_force import InForce
 from lockflight.api.kinds import AnyObject, Living, Rule
 from lockflight.api.promotion import Promotion
@@ -83,8 +84,9 @@ EFFECTS: Final[Mapping[AuditAction, Effect]] = {
     AuditAction.SOURCE_READ: Effect.NONE,
     AuditAction.COMPARED: Effect.NONE,
     AuditAction.RESTORED: Effect.NONE,
-    # Gates read it in the audit trail, which is restored whole.
+    # Gates read these in the audit trail, which is restored whole.
     AuditAction.RELEASE_REJECTED: Effect.NONE,
+    AuditAction.ADVERSE_EVENT: Effect.NONE,
     # These are about the audit trail or the installation, which no backup contains.
     AuditAction.POLICY_TAMPERED: Effect.NONE,
     AuditAction.ARCHIVED: Effect.NONE,
@@ -192,6 +194,10 @@ def _concerned(spec: AuditRecordSpec) -> Iterator[str]:
     """The UIDs of the objects that are no longer as they were before this record."""
     if EFFECTS.get(spec.action, Effect.OUTDATES) is Effect.OUTDATES:
         yield spec.subject.uid
+    adverse = spec.facts.get("adverseEvent", {}) if spec.action is AuditAction.ADVERSE_EVENT else {}
+    if adverse.get("event", {}).get("type") == EventType.HELD:
+        # The hold of a change has no other record.
+        yield adverse["sourceUID"]
     if spec.action is AuditAction.APPLIED and (change := spec.facts.get("change")):
         yield change["uid"]
         if change.get("type") == "Standard":

@@ -20,7 +20,7 @@ from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.conditions import condition_of
-from lockflight.policy.environments.fates import Fates
+from lockflight.policy.environments.fates import Fate, Fates
 
 _MAX_NAME: Final = 253
 _UNDATED: Final = datetime.max.replace(tzinfo=UTC)
@@ -91,8 +91,7 @@ class Past:
         release = self._releases.get(name)
         promotions = [each for each in self._promotions.get(name, ()) if (each.spec.action is Action.REMOVE) == removes]
         for promotion in promotions:
-            yield from _failures(promotion)
-            yield from _sign_offs(promotion, release)
+            yield from promotion_events(promotion, release)
         if removes:
             return
         if release is not None and release.hold is not None:
@@ -107,19 +106,7 @@ class Past:
         """How other promotions took the release back. Its own back-out is among its failures."""
         for fate in self._fates.setbacks(*name, environment):
             if fate.ended_by is not None and fate.ended_by is not fate.promotion:
-                yield HistoryEvent(
-                    type=EventType(fate.state.value),
-                    stack=name[0],
-                    release=name[1],
-                    environment=environment,
-                    clusters=fate.clusters or None,
-                    promotion=fate.ended_by.metadata.name,
-                    at=fate.at,
-                    by=_stamped(fate.by),
-                    comment=fate.reason,
-                    automatic=fate.is_automatic or None,
-                    emergency=fate.is_emergency or None,
-                )
+                yield rollback_event(name[0], fate, fate.ended_by)
 
 
 def lacks_history(change: ChangeRequest) -> bool:
@@ -157,7 +144,7 @@ def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
         condition = condition_of(entry)
         event_type = EventType.CONDITION if condition else _DECISIONS.get(entry.choice)
         if event_type is not None:
-            event = _in_change(change, event_type).with_fields(
+            event = event_in_change(change, event_type).with_fields(
                 at=seen_at.get(index),
                 by=_decider(entry),
                 role=entry.role,
@@ -168,7 +155,7 @@ def decision_events(change: ChangeRequest) -> list[HistoryEvent]:
             events.append(event)
     for ticket in status.tickets:
         if ticket.reading is not None and ticket.reading.approval is TicketApproval.REJECTED:
-            rejection = _in_change(change, EventType.REJECTED)
+            rejection = event_in_change(change, EventType.REJECTED)
             events.append(rejection.with_fields(at=ticket.reading.at, plan_digest=ticket.plan_digest))
     return _without_vague(events)
 
@@ -178,7 +165,8 @@ def _has_something_to_tell(change: ChangeRequest) -> bool:
     return any((*decision_events(change), *_bad_reviews(change), *_holds(change), *_lasting(change)))
 
 
-def _in_change(change: ChangeRequest, event_type: EventType) -> HistoryEvent:
+def event_in_change(change: ChangeRequest, event_type: EventType) -> HistoryEvent:
+    """An event of that type in the change, without details."""
     stack = None if change.spec.releases else change.metadata.namespace
     return HistoryEvent(type=event_type, stack=stack, release=change.spec.release or None, change=change.metadata.name)
 
@@ -201,7 +189,7 @@ def _bad_reviews(change: ChangeRequest) -> Iterator[HistoryEvent]:
     seen_at = {each.index: each.at for each in change.status.observed_reviews}
     for index, review in enumerate(change.status.review):
         if review.outcome is not ReviewOutcome.SUCCESSFUL:
-            yield _in_change(change, EventType.REVIEWED).with_fields(
+            yield event_in_change(change, EventType.REVIEWED).with_fields(
                 at=seen_at.get(index),
                 by=review.by,
                 role=review.role,
@@ -212,7 +200,7 @@ def _bad_reviews(change: ChangeRequest) -> Iterator[HistoryEvent]:
 
 def _holds(change: ChangeRequest) -> Iterator[HistoryEvent]:
     if change.spec.hold is not None:
-        yield _in_change(change, EventType.HELD).with_fields(comment=change.spec.hold.reason)
+        yield event_in_change(change, EventType.HELD).with_fields(comment=change.spec.hold.reason)
 
 
 def _lasting(change: ChangeRequest) -> list[HistoryEvent]:
@@ -230,6 +218,29 @@ def _remembered(change: ChangeRequest, others: Iterable[ChangeRequest]) -> Itera
 
 
 # Events in a promotion
+
+
+def promotion_events(promotion: Promotion, release: Release | None) -> Iterator[HistoryEvent]:
+    """Its failures, and its sign-offs."""
+    yield from _failures(promotion)
+    yield from _sign_offs(promotion, release)
+
+
+def rollback_event(stack: str, fate: Fate, ended_by: Promotion) -> HistoryEvent:
+    """That another promotion has taken a release back."""
+    return HistoryEvent(
+        type=EventType(fate.state.value),
+        stack=stack,
+        release=fate.release,
+        environment=fate.environment,
+        clusters=fate.clusters or None,
+        promotion=ended_by.metadata.name,
+        at=fate.at,
+        by=_stamped(fate.by),
+        comment=fate.reason,
+        automatic=fate.is_automatic or None,
+        emergency=fate.is_emergency or None,
+    )
 
 
 def _in_promotion(promotion: Promotion, event_type: EventType) -> HistoryEvent:

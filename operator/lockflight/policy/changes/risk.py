@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import islice
+from operator import itemgetter
 from typing import Any, Final
 
 from lockflight.api.change_records import Activity
@@ -11,6 +12,7 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan, ChangeRequest,
 from lockflight.api.common import Meta, RiskLevel, Tier, format_duration, parse_duration
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseSpec
+from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.analysis.watch import failed_watch
@@ -124,18 +126,30 @@ def highest_risk(levels: Iterable[RiskLevel | None]) -> RiskLevel:
 
 
 def failure_history(
-    promotions: Iterable[Promotion], environment: str, ignored_promotions: Collection[str] = ()
+    promotions: Iterable[Promotion],
+    environment: str,
+    ignored_promotions: Collection[str] = (),
+    recorded: Iterable[RecordedPromotion] = (),
 ) -> tuple[int, int]:
     """Return how many of the last promotions in ``environment`` failed and how many ended, without UIDs
-    ``ignored_promotions``.
+    ``ignored_promotions``. ``recorded`` stand in for those that were deleted.
     """
+    existing = TargetPromotions.of(promotions)
     deployments = (
-        p
-        for p in TargetPromotions.of(promotions).ended
-        if p.spec.environment_ref.name == environment and p.metadata.uid not in ignored_promotions
+        (p.status.execution.started_at, _has_failed(p))
+        for p in existing.ended
+        if p.status.execution
+        and p.spec.environment_ref.name == environment
+        and p.metadata.uid not in ignored_promotions
     )
-    latest = tuple(islice(deployments, HISTORY_LENGTH))
-    return sum(map(_has_failed, latest)), len(latest)
+    deleted = (
+        (each.started_at, each.failed)
+        for each in recorded
+        if each.promotion_uid not in existing.by_uid and each.promotion_uid not in ignored_promotions
+        if not each.is_rollback and (each.failed or each.verified_at)
+    )
+    latest = sorted((*islice(deployments, HISTORY_LENGTH), *deleted), key=itemgetter(0), reverse=True)[:HISTORY_LENGTH]
+    return sum(has_failed for _, has_failed in latest), len(latest)
 
 
 def _has_failed(promotion: Promotion) -> bool:
@@ -265,7 +279,8 @@ def target_risk(inputs: GateInput) -> Risk:
     """Return the computed risk of this target. Earlier promotions under the same change do not count."""
     plan, change = inputs.snapshot.plan, inputs.snapshot.change
     own_uses = {use.promotion_uid for use in change.status.used_by} if change else set()
-    failed, ended = failure_history(inputs.snapshot.other_promotions, inputs.effective.name, own_uses)
+    recorded = inputs.snapshot.recorded_promotions
+    failed, ended = failure_history(inputs.snapshot.other_promotions, inputs.effective.name, own_uses, recorded)
     earlier = (*inputs.snapshot.other_promotions, *inputs.snapshot.orphaned_promotions)
     return compute_risk(
         Facts(

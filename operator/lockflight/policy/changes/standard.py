@@ -103,6 +103,8 @@ class PatternTarget:
     """Whether the release has failed a watch period there."""
     deleted_data: str = ""
     """The data that it deletes or may delete, as text."""
+    objection: str = ""
+    """What has happened to the release that people have to decide about: see ``adverse.standard_objection``."""
 
 
 def check_pattern(  # noqa: PLR0913
@@ -153,7 +155,9 @@ def _exceeding(pattern: Pattern, target: PatternTarget) -> Iterator[str]:
         yield f"application {target.application} (allowed: {', '.join(pattern.applications)})"
     if target.environment not in pattern.environments:
         yield f"environment {target.environment} (allowed: {', '.join(pattern.environments)})"
-    if target.unhealthy:
+    if target.objection:
+        yield target.objection
+    elif target.unhealthy:
         yield f"a release that failed its watch period in {target.environment}"
     if target.deleted_data:
         yield f"a release that {target.deleted_data}"

@@ -3,10 +3,12 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import islice
 
-from lockflight.api.environment import TargetStatus
+from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Passage, Release
+from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
@@ -17,8 +19,8 @@ from lockflight.policy.terms.plan import Revision, short_digest
 class TargetHistory:
     """All that is known about one application in one environment, or in one of its clusters.
 
-    Each source has gaps: Helm keeps few revisions, promotions are pruned, and a release only has proofs of complete
-    deployments. So every question is put to all of them.
+    Each source has gaps: Helm keeps few revisions, promotions and releases are pruned, and only the operator reads
+    the audit trail. So every question is put to all of them.
     """
 
     environment: str
@@ -29,28 +31,42 @@ class TargetHistory:
     """Empty if nothing is installed, or for somebody who does not read Helm's storage."""
     shown: TargetStatus | None = None
     """What the Environment shows. It counts where there are no revisions."""
+    recorded: tuple[RecordedPromotion, ...] = ()
+    """What the audit trail says of the promotions that are not among ``promotions``: see ``only_on_record``."""
 
     @classmethod
     def of(cls, s: Snapshot) -> "TargetHistory":
         """The history of the target of a promotion, without that promotion."""
+        promotions = TargetPromotions.of(s.other_promotions)
+        others = (each for each in s.recorded_promotions if each.promotion_uid != s.promotion.metadata.uid)
         return cls(
             s.effective.name if s.effective else "",
             s.environment.metadata.uid if s.environment else "",
-            TargetPromotions.of(s.other_promotions),
+            promotions,
             ApplicationReleases.of(s.releases_by_name),
             s.revisions,
+            recorded=only_on_record(others, promotions, s.environment) if s.environment else (),
         )
 
     def is_verified(self, revision: Revision) -> bool:
-        """Whether a revision was verified here, according to its promotion or, if that was deleted, its release."""
+        """Whether a revision was verified here, according to its promotion or, if that was deleted, what remains."""
         if not is_complete(revision):
             return False
         promotion = self.promotions.by_uid.get(revision.promotion_uid)
         if promotion is not None:
             return promotion.status.verified_at is not None
-        return self.releases.verified(
+        return any(each.verified_at for each in self._on_record(revision.release_digest)) or self.releases.verified(
             self.environment, promotion_uid=revision.promotion_uid, release_digest=revision.release_digest
         )
+
+    def _on_record(self, digest: str) -> list[RecordedPromotion]:
+        """Those of the release with this short digest."""
+        return [each for each in self.recorded if short_digest(each.release_digest) == digest]
+
+    def _is_judged_on_record(self, digest: str) -> bool:
+        """Whether the audit trail says if the release with this short digest can be rolled back."""
+        answers = {each.reversible for each in self._on_record(digest)}
+        return False in answers or answers == {True}
 
     def newest(self) -> tuple[Revision, ...]:
         """The newest revision of each Helm release, even if it has failed."""
@@ -97,16 +113,21 @@ class TargetHistory:
     def irreversible_versions(self) -> Mapping[str, bool]:
         """The versions that may have left something that cannot be undone, and whether that is certain.
 
-        It is not if the release and its promotion were deleted.
+        It is not if the release and its promotion were deleted, and the audit trail does not say.
         """
         found = {}
         for revision in (each for top in self.newest() for each in self.in_place(top.helm_release) if each.version):
             release = self.releases.by_digest.get(revision.release_digest)
             promotion = self.promotions.by_uid.get(revision.promotion_uid)
             version = revision.version.replace("_", "+")
-            if (release and release.spec.irreversible()) or (promotion and promotion.status.irreversible):
+            is_on_record = any(each.reversible is False for each in self._on_record(revision.release_digest))
+            if (
+                is_on_record
+                or (release and release.spec.irreversible())
+                or (promotion and promotion.status.irreversible)
+            ):
                 found[version] = True
-            elif release is None and promotion is None:
+            elif release is None and promotion is None and not self._is_judged_on_record(revision.release_digest):
                 found[version] = False
         # One that got no further than an external step has no revision.
         last = self.last_change()
@@ -127,10 +148,20 @@ class TargetHistory:
         arrivals = [
             (passage.deployed_at, release)
             for release in self.releases.values()
-            for passage in self.passages(release)
-            if passage.verified_at is not None and passage.digest == release.status.digest
+            for passage in islice(self.verified_passages(release), 1)
         ]
         return [release for _, release in sorted(arrivals, key=lambda arrival: arrival[0], reverse=True)]
+
+    def verified_passages(self, release: Release) -> Iterator[Passage]:
+        """The proofs that its content was verified here: its own, then that of a deleted release of its version."""
+        here = (self.environment, self.environment_uid, release.status.digest)
+        passages = (
+            *release.status.environments,
+            *(each.as_passage() for each in release.status.earlier_passages or ()),
+        )
+        return (
+            each for each in passages if each.verified_at and (each.name, each.environment_uid, each.digest) == here
+        )
 
     def passages(self, release: Release) -> Iterator[Passage]:
         """The proofs of a release for this environment, not for a deleted one of the same name."""
@@ -141,6 +172,9 @@ class TargetHistory:
         """When the release with this short digest was last deployed here, to be verified."""
         release = self.releases.by_digest.get(digest)
         times = [each.deployed_at for each in self.passages(release)] if release is not None else []
+        if not times:
+            # These only say when it began.
+            times = [each.started_at for each in self._on_record(digest) if each.verified_at]
         times += [
             status.deployed_at
             for status in (each.status for each in self.promotions)
@@ -164,14 +198,38 @@ class TargetHistory:
         irreversible = (each for each in self.promotions if each.status.irreversible and has_left_changes(each))
         return (each for each in irreversible if _start_order(each)[0] > since)
 
+    def irreversible_on_record(
+        self, revisions: Iterable[Revision], digests: Collection[str], since: datetime | None
+    ) -> Iterator[str]:
+        """Irreversible releases, except ``digests``, of deleted promotions after ``revisions`` or ``since``."""
+        later = self._digests_after(revisions) if digests else set()
+        for each in self.recorded:
+            digest = short_digest(each.release_digest)
+            is_later = digest in later or (since is not None and each.left_changes and each.started_at > since)
+            if each.reversible is False and is_later and digest not in digests:
+                yield each.release
+
     def applied_after(self, revisions: Iterable[Revision], digests: Collection[str]) -> Iterator[Release | None]:
         """The releases in Helm's history after ``revisions``, except ``digests``; None for each that was deleted.
 
-        Revisions that Lockflight did not make are ignored.
+        Revisions that Lockflight did not make are ignored, and so are deleted releases that the audit trail knows.
         """
+        for digest in sorted(self._digests_after(revisions) - {"", *digests}):
+            release = self.releases.by_digest.get(digest)
+            if release is not None or not self._is_judged_on_record(digest):
+                yield release
+
+    def _digests_after(self, revisions: Iterable[Revision]) -> set[str]:
         numbers = {each.helm_release: each.revision for each in revisions}
-        later = {each.release_digest for each in self.revisions if each.revision > numbers.get(each.helm_release, 0)}
-        return (self.releases.by_digest.get(digest) for digest in sorted(later - {"", *digests}))
+        return {each.release_digest for each in self.revisions if each.revision > numbers.get(each.helm_release, 0)}
+
+
+def only_on_record(
+    recorded: Iterable[RecordedPromotion], promotions: TargetPromotions, environment: Environment
+) -> tuple[RecordedPromotion, ...]:
+    """Those that have reached the selected cluster, and are not among ``promotions``, which know more."""
+    deleted = (each for each in recorded if each.promotion_uid not in promotions.by_uid)
+    return tuple(each for each in deleted if not environment.cluster or environment.cluster in each.clusters)
 
 
 def has_left_changes(promotion: Promotion) -> bool:

@@ -69,6 +69,7 @@ def way_back(history: TargetHistory, to: Release | None = None, *, undoing: Coll
     irreversible = [each.metadata.name for each in crossed if each and each.spec.irreversible()]
     if since is not None:
         irreversible += _other_irreversible_releases(history, digests, since)
+    irreversible += history.irreversible_on_record(targets, digests, since)
     is_direct = to is not None and _ran_before(history, to, undoing)
     return WayBack(
         revisions,

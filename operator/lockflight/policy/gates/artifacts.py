@@ -11,13 +11,14 @@ from lockflight.api import reasons
 from lockflight.api.environment import ImagePolicy
 from lockflight.api.release import ReleaseType
 from lockflight.policy.environments.revisions import revision_is_verified
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.plans.images import BY_DIGEST, digest_of, is_copy_of, parse_image, tag_of, without_tag
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan, PlanProblem, short_digest
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, not_applicable, passed, waiting
 from lockflight.policy.terms.versions import without_config
-from lockflight.policy.upstream import find_passage, passed_environments, upstream_is_satisfied, upstream_path
+from lockflight.policy.upstream import passed_environments, upstream_is_satisfied, upstream_path
 
 
 @needs_release_and_environment
@@ -117,8 +118,8 @@ def _is_in_helm_history(inputs: GateInput) -> bool:
 
 def _same_images_as_before(inputs: GateInput, plan: Plan, rule: ImagePolicy) -> Verdict:
     """Check that a release that is applied again has the images that were verified here."""
-    row = find_passage(inputs.snapshot, inputs.effective.name)
-    verified_images = _image_identities(row.images if row is not None else ())
+    passages = TargetHistory.of(inputs.snapshot).verified_passages(inputs.release)
+    verified_images = _image_identities(next((each.images for each in passages if each.images), ()))
     verified_images |= _copies(inputs, plan, verified_images)
     different = _images_where(plan, lambda image: not _is_among(image, verified_images, rule))
     if different and not inputs.rollback:

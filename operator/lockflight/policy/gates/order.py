@@ -16,7 +16,7 @@ from lockflight.policy.gates.way_ahead import next_step_upstream
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import short_digest
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
-from lockflight.policy.upstream import check_environment, check_whole_path, find_passage, upstream_path
+from lockflight.policy.upstream import check_environment, check_whole_path, upstream_path
 
 
 @needs_release_and_environment
@@ -30,8 +30,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"{name} shows why",
         )
     if inputs.rollback:
-        passage = find_passage(inputs.snapshot, environment)
-        if passage is not None and passage.verified_at is not None:
+        if any(TargetHistory.of(inputs.snapshot).verified_passages(inputs.release)):
             return passed(f"{name} was verified in {environment} before")
         return denied(reasons.NEVER_VERIFIED_IN_ENVIRONMENT, _never_verified(inputs))
     return _check_upstream(inputs, now)

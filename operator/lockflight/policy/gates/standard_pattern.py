@@ -5,6 +5,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.common import ChangeType
 from lockflight.policy.approvals.decisions import pattern_approvals
+from lockflight.policy.changes.adverse import standard_objection
 from lockflight.policy.changes.risk import target_difference, target_risk
 from lockflight.policy.changes.standard import PatternTarget, check_pattern
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
@@ -43,6 +44,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         risk.level,
         risk.unhealthy,
         risk.deleted_data,
+        standard_objection(inputs.snapshot.adverse_events, inputs.release, inputs.effective.name, change),
     )
     approvals = pattern_approvals(standard, control.standard.catalog, inputs.snapshot.stack, inputs.effective)
     return check_pattern(

@@ -238,7 +238,7 @@ class Archiver:
         await self._check_agreement(stack, span, records)
         if span is not None:
             self._check_not_revived(records[span.head.sequence :])
-        await self.trail.resume(stack, head, imported_entry(records[-1], records[0].spec.instant, ordered_by))
+        await self.trail.resume(stack, head, imported_entry(records[-1], records[0].spec.instant, ordered_by, records))
         log.info("the audit trail continues from the archive", stack=stack, head=head.sequence, by=ordered_by)
 
     async def _check_agreement(self, stack: str, span: Span | None, records: Sequence[AuditRecord]) -> None:

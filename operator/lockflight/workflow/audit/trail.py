@@ -14,6 +14,7 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from operator import attrgetter
 from typing import Any
 
 from lockflight.api.auditrecord import ACTION_LABEL, AuditAction, AuditRecord, AuditRecordSpec, record_name
@@ -50,6 +51,7 @@ from lockflight.policy.audit.chain import (
     rule_changed,
     rule_deleted,
 )
+from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.record_comparison import FirstDeployments, count_findings
 from lockflight.policy.records import (
     abort_entry,
@@ -65,6 +67,7 @@ from lockflight.ports.audit import Archive, Span
 from lockflight.ports.errors import PortError, UnreachableError
 from lockflight.ports.kubernetes import Hub
 from lockflight.ports.operator import Clock
+from lockflight.workflow.audit.release_record import seal_adverse_events, seal_events_of_promotion
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Key, key_of
 
@@ -91,6 +94,7 @@ class _Chain:
     sealed: set[bytes] = field(default_factory=set)
     rules: dict[tuple[str, str, str], SealedRule] = field(default_factory=dict)
     """The last record of each rule object, by kind, namespace and name."""
+    releases: ReleaseRecords = field(default_factory=ReleaseRecords)
 
     def add(self, spec: AuditRecordSpec) -> None:
         """Add a record without checking it; ``lockflight audit verify`` does that."""
@@ -112,6 +116,7 @@ class _Chain:
             self.unread = frozenset(str(each["namespace"]) for each in spec.facts.get("notCompared") or ())
             self.compared_up_to = spec.sequence if covered == spec.sequence - 1 else covered
         self.first_deployments.add(spec)
+        self.releases.add(spec)
         hold = legal_hold_of(spec)
         if hold is not None and hold.sequence > self.hold.sequence:
             self.hold = hold
@@ -243,6 +248,10 @@ class AuditTrail:
                 raise UnreachableError(str(problem)) from problem
         return record
 
+    async def release_records(self, stack: str) -> ReleaseRecords:
+        """What the chain says about the stack's releases, from memory. Raises PortError."""
+        return (await self._chain(stack)).releases
+
     async def _write(self, stack: str, chain: _Chain, entry: AuditEntry) -> None:
         while not entry.is_among(chain.sealed):
             if chain.problem:
@@ -284,14 +293,19 @@ class AuditTrail:
         async with self._reading:
             if self._chains is None:
                 self._chains = await self._read()
-        return self._chains.setdefault(stack, _Chain(genesis(stack)))
+        if stack not in self._chains:
+            self._chains[stack] = _Chain(genesis(stack))
+        return self._chains[stack]
 
     async def _read(self) -> dict[str, _Chain]:
         chains: dict[str, _Chain] = {}
-        for record in await self._hub.list("AuditRecord", self._root):
-            if isinstance(record, AuditRecord):
-                stack = record.spec.stack
-                chains.setdefault(stack, _Chain(genesis(stack))).add(record.spec)
+        records = await self._hub.list("AuditRecord", self._root)
+        for spec in sorted(
+            (each.spec for each in records if isinstance(each, AuditRecord)), key=attrgetter("sequence")
+        ):
+            if spec.stack not in chains:
+                chains[spec.stack] = _Chain(genesis(spec.stack))
+            chains[spec.stack].add(spec)
         return chains
 
     async def _taken(self, stack: str, sequence: int) -> AuditRecordSpec:
@@ -328,6 +342,8 @@ def record_manifest(spec: AuditRecordSpec, root: str) -> dict[str, Any]:
 
 async def seal_promotion(deps: Deps, obj: Promotion) -> None:
     """Record what is due for a promotion as it was last written. Raises PortError."""
+    # First, so that no crash loses them: nothing looks at a promotion again once its end is recorded.
+    await seal_events_of_promotion(deps, obj)
     if (aborted := abort_entry(obj)) is not None:
         await deps.audit.seal(obj.metadata.namespace, aborted)
     for entry in promotion_entries(obj):
@@ -337,6 +353,8 @@ async def seal_promotion(deps: Deps, obj: Promotion) -> None:
 async def seal_change(deps: Deps, obj: ChangeRequest) -> None:
     """Record what is due for a change as it was last written. Raises PortError."""
     stack, uid = obj.metadata.namespace, obj.metadata.uid
+    for namespace, name in _releases_of(deps, obj):
+        await seal_adverse_events(deps, namespace, [name])
     for entry in change_entries(obj):
         rejects_release = is_rejection(entry) and not obj.spec.removes
         if rejects_release and not await deps.audit.sealed(stack, uid, entry.action, entry.key):
@@ -345,17 +363,21 @@ async def seal_change(deps: Deps, obj: ChangeRequest) -> None:
         await deps.audit.seal(stack, entry)
 
 
-async def _seal_rejected_releases(deps: Deps, change: ChangeRequest) -> None:
+def _releases_of(deps: Deps, change: ChangeRequest) -> list[tuple[str, str]]:
     spec = change.spec
     releases = [(change.metadata.namespace, spec.release)] if spec.release else []
     if change.metadata.namespace == deps.options.root_namespace:
         # A bulk change anywhere else has no say in other stacks.
         releases += [(each.stack, each.name) for each in spec.releases or ()]
-    for stack, name in releases:
+    return releases
+
+
+async def _seal_rejected_releases(deps: Deps, change: ChangeRequest) -> None:
+    for stack, name in _releases_of(deps, change):
         with deps.store.without_tracking():
             release = deps.store.get(Release, stack, name)
         if release is not None and release.status.digest is not None:
-            for environment in spec.environments:
+            for environment in change.spec.environments:
                 await deps.audit.seal(stack, rejection_entry(release, environment, change))
 
 

@@ -29,7 +29,7 @@ from lockflight.policy.changes.risk import (
 )
 from lockflight.policy.changes.standard import PatternTarget
 from lockflight.policy.changes.strategies import Reversal
-from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.running import TargetHistory, only_on_record
 from lockflight.policy.environments.targets import application_revisions, obsolete_helm_releases
 from lockflight.policy.environments.waves import (
     RecordedDeployment,
@@ -61,6 +61,7 @@ from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Re
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob, RenderError
+from lockflight.workflow.audit.release_record import recorded_promotions
 from lockflight.workflow.gather import gatherer, selftest
 from lockflight.workflow.gather.artifacts import look_up_ahead
 from lockflight.workflow.gather.clusters import problem_with_cluster
@@ -234,7 +235,8 @@ async def _assess_target(  # noqa: PLR0913
     difference = await _compare_with_running(deps, release, planned.plan, revisions)
     place = target_value(application, environment.metadata.name)
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place)
-    failed, ended = failure_history(promotions, environment.metadata.name, ignored_promotions)
+    recorded = await recorded_promotions(deps, environment, application)
+    failed, ended = failure_history(promotions, environment.metadata.name, ignored_promotions, recorded)
     earlier = (*promotions, *orphaned_promotions(deps, stack, environment.metadata.name))
     tiers = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, stack)}
     running_revisions = () if isinstance(revisions, PlanProblem) else revisions
@@ -265,7 +267,8 @@ async def _assess_target(  # noqa: PLR0913
             TargetPromotions.of(promotions_in(environment, promotions)),
             deps.store.siblings(stack, application),
         )
-        history = TargetHistory(environment.metadata.name, environment.metadata.uid, own, siblings, revisions)
+        meta, deleted = environment.metadata, only_on_record(recorded, own, environment)
+        history = TargetHistory(meta.name, meta.uid, own, siblings, revisions, recorded=deleted)
         reversal = Reversal.of(history, ignored_promotions, planned.plan.irreversible, removes=removes)
     return Assessment(
         environment=environment.metadata.name,

@@ -1,6 +1,7 @@
 """Gather what the status of a change depends on: its plans, its surroundings, and the rights of its approvers."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
@@ -22,12 +23,14 @@ from lockflight.api.failures import MAX_REPLACED_FAILURES
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.release_record import AdverseEvent
 from lockflight.policy.approvals.context import known_failures
 from lockflight.policy.approvals.decisions import change_approvals, pattern_approvals
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.freezes import freezes_in_schedule, frozen_periods
 from lockflight.policy.calendar.windows import Target
+from lockflight.policy.changes.adverse import standard_objection, with_voiding_events
 from lockflight.policy.changes.back_out import first_rollback
 from lockflight.policy.changes.base_release import is_overtaken
 from lockflight.policy.changes.bulk import next_free_slot, schedule_conflicts
@@ -44,6 +47,7 @@ from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.former_digests import stored_in_change, with_version
 from lockflight.policy.terms.plan import PlanProblem
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
+from lockflight.workflow.audit.release_record import adverse_events
 from lockflight.workflow.change import assess as activities
 from lockflight.workflow.change.assess import Assessment as EnvironmentAssessment
 from lockflight.workflow.change.assess import add_field_changes
@@ -132,6 +136,10 @@ async def with_plans(  # noqa: PLR0913
         # A new plan must not overtake a rejection that the operator has not seen yet.
         return change, ()
     releases, promotions = _deployed_releases(deps, change)
+    events = defaultdict[str, list[AdverseEvent]](list)
+    for each in (each for each in releases if each.status.digest):
+        events[each.metadata.namespace] += await adverse_events(deps, each, change)
+    change = with_voiding_events(change, events)
     failures = known_failures(change, releases, promotions)
     change = change.with_fields(status=change.status.with_fields(known_failures=failures or None))
     plans, problems = plans_of(change, release, assessed, effective_environments, kept_environments)
@@ -526,9 +534,12 @@ async def _evaluate_standard_change(
             rule = control.standard
             ballot = pattern_approvals(standard, rule.catalog, change.metadata.namespace, effective_environments[name])
             count = ballot.count(await ask_rights(deps, ballot.questions(), fresh=False))
+            events = await adverse_events(deps, assessment.release, change)
+            objection = standard_objection(events, assessment.release, name, change)
+            targets = (replace(each, objection=objection) for each in assessment.targets)
             verdicts += [
                 judge_standard_change(standard, rule, count, uses, target, now, asking=own_promotion)
-                for target in assessment.targets
+                for target in targets
             ]
     closed = [verdict for verdict in verdicts if not verdict.open]
     return closed[0] if closed else max(verdicts, key=lambda v: v.message, default=passed("already used"))

@@ -19,6 +19,8 @@ from lockflight.policy.changes.past import (
     subjects_of,
 )
 from lockflight.ports.errors import PortError
+from lockflight.workflow.audit.adverse_events import later_rollbacks
+from lockflight.workflow.audit.release_record import adverse_events
 from lockflight.workflow.change.context import records_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index
@@ -41,12 +43,22 @@ async def with_past(deps: Deps, change: ChangeRequest, status: ChangeRequestStat
     status = status.with_fields(route=route_of_change(planned, releases, promotions))
     recorded, problem = list[HistoryEvent](), None
     try:
+        for release in () if change.spec.removes else releases:
+            recorded += await _adverse_events(deps, change, release)
         if not change.spec.removes and await _needs_trail(deps, change, releases):
-            recorded = await _recorded_events(deps, planned, releases)
+            # Of two accounts of one event, the later one counts.
+            recorded = [*await _recorded_events(deps, planned, releases), *recorded]
     except PortError as error:
         problem = truncate(f"the audit trail cannot be read: {error}", 512)
     history = _past(deps, change, releases).history(planned, recorded).with_fields(incomplete=problem)
     return status.with_fields(history=history)
+
+
+async def _adverse_events(deps: Deps, change: ChangeRequest, release: Release) -> list[HistoryEvent]:
+    """Those outside the change, under the name that their content has now. Raises PortError."""
+    events = await adverse_events(deps, release, change)
+    others = (each.event for each in events if each.source_uid != change.metadata.uid)
+    return [each.with_fields(release=each.release and release.metadata.name) for each in others]
 
 
 async def _needs_trail(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> bool:
@@ -95,7 +107,7 @@ def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Pas
     versions = list(releases)
     for release in releases:
         stack, application = release.metadata.namespace, release.spec.application
-        if rollbacks := _later_rollbacks(deps, release):
+        if rollbacks := later_rollbacks(store, release):
             # These only explain the rollbacks, which are tracked.
             with store.without_tracking():
                 promotions |= {each.metadata.uid: each for each in store.promotions_of(stack, application)}
@@ -103,20 +115,6 @@ def _past(deps: Deps, change: ChangeRequest, releases: Sequence[Release]) -> Pas
                 names = (each.status.change for each in rollbacks if each.status.change)
                 changes += filter(None, (store.get(ChangeRequest, stack, name) for name in names))
     return Past(changes, promotions.values(), versions)
-
-
-def _later_rollbacks(deps: Deps, release: Release) -> list[Promotion]:
-    """The rollbacks that may have undone the release. Without any, other promotions do not matter."""
-    stack = release.metadata.namespace
-    own = deps.store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
-    starts = [each.status.execution.started_at for each in own if each.status.execution]
-    # Its own promotions may have been deleted.
-    starts += (passage.deployed_at for passage in release.status.environments)
-    if not starts:
-        return []
-    rollbacks = deps.store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, release.spec.application)
-    since = min(starts)
-    return [each for each in rollbacks if each.status.execution and each.status.execution.started_at >= since]
 
 
 def _related_changes(deps: Deps, change: ChangeRequest) -> Iterator[ChangeRequest]:

@@ -26,6 +26,7 @@ from lockflight.policy.approvals.context import context_digest, known_failures
 from lockflight.policy.approvals.decisions import questions
 from lockflight.policy.approvals.evidence import attestations_to_verify
 from lockflight.policy.approvals.lasting import rejection_subject
+from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.environments.targets import application_revisions
@@ -47,6 +48,7 @@ from lockflight.policy.terms.former_digests import stored_for_promotion
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
+from lockflight.workflow.audit.release_record import adverse_events, recorded_promotions
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.artifacts import with_artifact_facts
 from lockflight.workflow.gather.clusters import problem_with_cluster
@@ -313,22 +315,36 @@ def _freezes_as_cached(deps: Deps, stack: str, read: Iterable[AnyObject]) -> tup
 
 
 async def _add_rights(deps: Deps, snapshot: Snapshot, *, fresh: bool) -> Snapshot:
-    """The snapshot with the permissions of everybody whose decision counts, signatures, and recorded rejections."""
+    """The snapshot with the permissions of everybody whose decision counts, signatures, and what is on record."""
     rights, signatures = await asyncio.gather(
         ask_rights(deps, (*questions(snapshot), *scan_questions(snapshot)), fresh=fresh),
         verify_signatures(deps, snapshot),
     )
-    rejected = snapshot.rejected_changes or await _recorded_rejections(deps, snapshot)
-    return replace(snapshot, rights=rights, signatures=signatures, rejected_changes=rejected)
+    return replace(await _with_record(deps, snapshot), rights=rights, signatures=signatures)
 
 
-async def _recorded_rejections(deps: Deps, s: Snapshot) -> tuple[str, ...]:
-    """For a standard change: the name of a rejected change for the same content, which may no longer exist."""
-    if s.standard_change is None or s.release is None:
+async def _with_record(deps: Deps, s: Snapshot) -> Snapshot:
+    """The snapshot with the lasting record of the release and of its target."""
+    if s.release is None or s.environment is None:
+        return s
+    return replace(
+        s,
+        recorded_promotions=await recorded_promotions(deps, s.environment, s.release.spec.application),
+        adverse_events=await adverse_events(deps, s.release, s.change) if s.change is not None else (),
+        rejected_changes=await _recorded_rejections(deps, s, s.release),
+    )
+
+
+async def _recorded_rejections(deps: Deps, s: Snapshot, release: Release) -> tuple[str, ...]:
+    """For a standard change: a rejected change for the same content. Version 0.2.0 has left no other record of it."""
+    if s.standard_change is None:
         return ()
-    subject = rejection_subject(s.release, s.promotion.spec.environment_ref.name)
+    environment = s.promotion.spec.environment_ref.name
+    subject = rejection_subject(release, environment)
     record = await deps.audit.rule(subject.kind, subject.namespace, subject.name)
-    return (record.spec.facts["changeName"],) if record is not None else ()
+    if record is None or was_deployed_since(release, environment, record.spec.instant):
+        return ()
+    return (record.spec.facts["changeName"],)
 
 
 async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, cluster: str | None = None) -> Gathered:
@@ -337,7 +353,7 @@ async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, c
     If the environment has several clusters, all of them are read before the first deployment, and the current one
     (or ``cluster``) afterwards.
     """
-    snapshot = await _add_rights(deps, _with_context(deps, build_snapshot(deps, objects)), fresh=read_again)
+    snapshot = _with_context(deps, await _add_rights(deps, build_snapshot(deps, objects), fresh=read_again))
     environment, status = snapshot.environment, snapshot.promotion.status
     if environment is None or not (environment.clusters or status.waves):
         return await _read_target(deps, snapshot, read_again=read_again)
@@ -362,7 +378,8 @@ async def _add_target_state(deps: Deps, objects: Objects, *, read_again: bool, c
 def _with_context(deps: Deps, s: Snapshot) -> Snapshot:
     if s.change is None or s.release is None or s.effective is None:
         return s
-    failures = known_failures(s.change, [s.release], s.upstream_promotions)
+    change = with_voiding_events(s.change, {s.stack: s.adverse_events})
+    failures = known_failures(change, [s.release], s.upstream_promotions)
     return replace(s, context=context_digest(s.effective.spec, s.stack, deps.options.metrics_servers, failures))
 
 

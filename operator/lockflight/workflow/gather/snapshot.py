@@ -21,6 +21,7 @@ from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.artifacts.rules import artifact_rules
 from lockflight.policy.audit.chain import RULE_KINDS
 from lockflight.policy.changes import bulk
+from lockflight.policy.changes.adverse import standing_events
 from lockflight.policy.changes.emergency import has_debts_for, is_emergency
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
@@ -38,6 +39,7 @@ from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.upstream import may_have_withdrawn_results
+from lockflight.workflow.audit.adverse_events import shown_events
 from lockflight.workflow.gather.rule_lookup import calendar_of, change_systems_of, standard_change_of, untracked_uses_of
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index, Key, key_of, target_value
@@ -106,7 +108,11 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         freezes=objects.freezes,
         standard_change=standard,
         standard_uses=untracked_uses_of(context, standard) if standard else (),
-        rejected_changes=_rejected_changes(context, promotion, objects.changes[0]) if standard else (),
+        adverse_events=(
+            standing_events(release, {}, shown_events(context, release, objects.changes[0]))
+            if standard and release
+            else ()
+        ),
         orphaned_promotions=orphaned_promotions(context, stack, promotion.spec.environment_ref.name),
         delegations=_delegations_that_count(objects, bulk_change),
         other_promotions=other_promotions,
@@ -364,20 +370,6 @@ def orphaned_promotions(context: ReadContext, stack: str, environment: str) -> t
     return context.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value("", environment))
 
 
-def _rejected_changes(context: ReadContext, promotion: Promotion, own: ChangeRequest) -> tuple[str, ...]:
-    """The names of the other changes for its release and environment that have a rejection."""
-    stack, spec = promotion.metadata.namespace, promotion.spec
-    changes = context.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, spec.release_ref.name)
-    return tuple(
-        change.metadata.name
-        for change in changes
-        if change.metadata.uid != own.metadata.uid
-        and not change.spec.removes
-        and spec.environment_ref.name in change.spec.environments
-        and any(entry.decision == "Rejected" for entry in change.status.approvals)
-    )
-
-
 def _changes_of_promotions(context: ReadContext, promotions: Iterable[Promotion]) -> tuple[ChangeRequest, ...]:
     """The changes of these promotions: their schedules decide which one goes first."""
     by_uid: dict[str, ChangeRequest] = {}
@@ -492,7 +484,9 @@ def _as_last_read(s: Snapshot, last: Snapshot) -> Snapshot:
         revisions=last.revisions,
         rights=_ExpectedRights(last.rights.answers, persons=s.rights.persons),
         signatures=last.signatures,
-        rejected_changes=s.rejected_changes or last.rejected_changes,
+        rejected_changes=last.rejected_changes,
+        adverse_events=s.adverse_events or last.adverse_events,
+        recorded_promotions=last.recorded_promotions,
         admission=last.admission,
         running_footprints=last.running_footprints,
         drift=last.drift,

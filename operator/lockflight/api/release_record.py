@@ -1,0 +1,52 @@
+"""What stays on record about a release digest in an environment, whichever objects are deleted. See ADR 0270."""
+
+from pydantic import Field
+
+from lockflight.api.common import Digest, ObjectName, Schema, Time, Uid
+from lockflight.api.history import HistoryEvent
+
+
+class RecordedPromotion(Schema):
+    """A deployment or a rollback, as the records of its promotion describe it."""
+
+    promotion_uid: Uid = Field(alias="promotionUID")
+    application: str
+    environment: ObjectName
+    release: ObjectName
+    version: str
+    release_digest: Digest
+    started_at: Time
+    sequence: int
+    """The number of its first record Applied, or of the record Archived that stands for it."""
+    clusters: tuple[str, ...]
+    """Where it has started. The hub's name is empty."""
+    is_rollback: bool = False
+    reversible: bool | None = None
+    """None if its records are from an earlier version, or from after the backup that was restored."""
+    verified_at: Time | None = None
+    verified_in: int = 0
+    """The number of the record that says that it was verified."""
+    failed: bool = False
+    """Whether it ended as Failed or RolledBack, or failed its watch period."""
+    left_changes: bool = True
+    """False if it has ended, and its target is as it was before."""
+
+
+class AdverseEvent(Schema):
+    """A rejection, a hold, an unmet condition, a failure, or a rollback of a release digest."""
+
+    id: str
+    application: str
+    release_digest: Digest
+    environments: tuple[ObjectName, ...]
+    """Where it happened, or what its change is for."""
+    in_production: bool
+    source_uid: Uid = Field(alias="sourceUID")
+    """The change or the promotion in which it happened."""
+    event: HistoryEvent
+    at: Time | None = None
+    """When it happened, or else when it was recorded. None: it has only just been noticed."""
+    lifted: bool = False
+    """Whether the hold has ended, or the condition is met."""
+    revision: int = 0
+    """How often it was lifted or has returned."""

@@ -1,0 +1,228 @@
+"""What speaks against a release digest: how the objects show it, and what follows for the changes of that release.
+
+The audit trail keeps these events, so that deleting an object removes none of them. See ADR 0270.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Final
+
+from lockflight.api.auditrecord import AuditAction
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import Tier
+from lockflight.api.failures import MAX_KNOWN_FAILURES, EarlierEvents
+from lockflight.api.history import EventType, HistoryEvent
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import Release
+from lockflight.api.release_record import AdverseEvent
+from lockflight.policy.approvals.conditions import enforced_conditions
+from lockflight.policy.approvals.lasting import digest_subject
+from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.changes.past import decision_events, event_in_change, promotion_events, rollback_event
+from lockflight.policy.environments.fates import Fate, State
+from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.plan import short_digest
+
+_FAILURES: Final = (EventType.FAILED, EventType.BACKED_OUT)
+"""Of a deployment. Its change allows another attempt."""
+_IN_PROMOTIONS: Final = (*_FAILURES, EventType.UNHEALTHY, EventType.SIGN_OFF_REJECTED)
+_PAUSES: Final = (EventType.HELD, EventType.CONDITION)
+"""These say "not yet", so they void no approval."""
+_DESCRIPTIONS: Final = {
+    EventType.REJECTED: "that was rejected in change {change}",
+    EventType.HELD: "that was put on hold in change {change}",
+    EventType.CONDITION: "with an unmet condition in change {change}",
+    EventType.SIGN_OFF_REJECTED: "whose sign-off was rejected in {environment}",
+    EventType.UNHEALTHY: "that failed its watch period in {environment}",
+    EventType.FAILED: "that failed in {environment}",
+    EventType.BACKED_OUT: "that failed in {environment}",
+    EventType.ROLLED_BACK: "that was rolled back in {environment}",
+}
+
+
+def events_in_objects(
+    release: Release,
+    changes: Iterable[ChangeRequest],
+    promotions: Iterable[Promotion],
+    setbacks: Iterable[Fate],
+    tiers: Mapping[str, Tier],
+) -> Iterator[AdverseEvent]:
+    """What the changes and promotions of a release show, and the ``setbacks`` that other promotions have caused.
+
+    ``tiers`` are those of the stack's environments. What happens in tier Local says nothing about a release.
+    """
+    digest = release.status.digest
+    if digest is None:
+        return
+
+    def adverse(source: ChangeRequest | Promotion, event: HistoryEvent, detail: int | None = None) -> AdverseEvent:
+        is_change = isinstance(source, ChangeRequest)
+        environments = source.spec.environments if isinstance(source, ChangeRequest) else (event.environment or "",)
+        # A change names a release, which may be created again with other content. Its events stay with the first.
+        content = (release.metadata.namespace, release.metadata.name) if is_change else digest
+        return AdverseEvent(
+            id=short_digest(canonical_digest([source.metadata.uid, content, event.type.value, detail]))[:16],
+            application=release.spec.application,
+            release_digest=digest,
+            environments=environments,
+            in_production=any(tiers.get(name) is Tier.PRODUCTION for name in environments),
+            source_uid=source.metadata.uid,
+            event=event,
+            at=event.at,
+        )
+
+    for change in (each for each in changes if not each.spec.removes):
+        if (rejection := _rejection(change)) is not None:
+            yield adverse(change, rejection)
+        for event, index, is_lifted in _pauses(change):
+            yield adverse(change, event, index).with_fields(lifted=is_lifted)
+    for promotion in promotions:
+        is_deployment = promotion.spec.action is Action.DEPLOY and promotion.status.release_digest == digest
+        if is_deployment and tiers.get(promotion.spec.environment_ref.name) is not Tier.LOCAL:
+            # Of several rejections, the first.
+            events = {each.type: each for each in reversed([*promotion_events(promotion, release)])}
+            yield from (adverse(promotion, event) for kind, event in events.items() if kind in _IN_PROMOTIONS)
+    for fate in setbacks:
+        is_same_content = fate.promotion is None or fate.promotion.status.release_digest == digest
+        is_rollback = fate.state is State.ROLLED_BACK and tiers.get(fate.environment) is not Tier.LOCAL
+        if is_rollback and is_same_content and fate.ended_by is not None:
+            yield adverse(fate.ended_by, rollback_event(release.metadata.namespace, fate, fate.ended_by))
+
+
+def _rejection(change: ChangeRequest) -> HistoryEvent | None:
+    status = change.status
+    if not status.tickets and all(entry.decision != "Rejected" for entry in status.approvals):
+        return None
+    return next((event for event in decision_events(change) if event.type is EventType.REJECTED), None)
+
+
+def _pauses(change: ChangeRequest) -> Iterator[tuple[HistoryEvent, int | None, bool]]:
+    """Its hold, and its conditions with their index, and whether each is lifted. Canceling a change lifts nothing."""
+    hold, status = change.spec.hold, change.status
+    is_carried_out = status.phase is ChangePhase.CLOSED
+    if hold is not None or change.metadata.generation > 1:
+        event = event_in_change(change, EventType.HELD).with_fields(comment=hold.reason if hold else None)
+        yield event, None, hold is None or is_carried_out
+    for index, text in enforced_conditions(change).items():
+        entry, is_met = status.approvals[index], _is_met(change, index)
+        if is_met is not None:
+            event = event_in_change(change, EventType.CONDITION)
+            yield event.with_fields(by=entry.on_behalf_of or entry.by, role=entry.role, comment=text), index, is_met
+
+
+def _is_met(change: ChangeRequest, index: int) -> bool | None:
+    """Whether the condition of that approval was confirmed or taken back; None if the status does not say."""
+    status, condition = change.status, change.status.approvals[index]
+    is_answered = any(each.role == condition.role for each in status.approvals[index + 1 :])
+    if not is_answered or any(each.index == index for each in status.unmet_conditions or ()):
+        return False
+    is_over = status.phase is None or status.phase.ended or status.phase is ChangePhase.REVIEW
+    is_counted = status.plan_digest is not None and len(status.observed) == len(status.approvals)
+    return True if is_counted and not is_over else None
+
+
+def standing_events(
+    release: Release, recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]
+) -> tuple[AdverseEvent, ...]:
+    """The events of the release's digest that are not lifted. ``recorded`` are those of its application, by ID."""
+    events = {**recorded, **{each.id: each for each in _news(recorded, shown)}}
+    return tuple(each for each in events.values() if each.release_digest == release.status.digest and not each.lifted)
+
+
+def _news(recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent]) -> Iterator[AdverseEvent]:
+    """The events that are not on record as the objects show them."""
+    for event in shown:
+        known = recorded.get(event.id)
+        if known is None and not event.lifted:
+            yield event
+        elif known is not None and known.lifted != event.lifted:
+            changed = known.with_fields(lifted=True) if event.lifted else event
+            yield changed.with_fields(revision=known.revision + 1)
+
+
+def adverse_entries(
+    release: Release, recorded: Mapping[str, AdverseEvent], shown: Iterable[AdverseEvent], now: datetime
+) -> list[AuditEntry]:
+    """The audit entries that are due for what the objects show."""
+    return [
+        AuditEntry(
+            AuditAction.ADVERSE_EVENT,
+            digest_subject(release),
+            key=f"{each.id}/{each.revision}",
+            facts={"release": release.metadata.name, "adverseEvent": each.with_fields(at=each.at or now).dump()},
+        )
+        for each in _news(recorded, shown)
+    ]
+
+
+def standard_objection(
+    events: Iterable[AdverseEvent], release: Release, environment: str, change: ChangeRequest | None
+) -> str:
+    """Why people have to decide about the release in that environment, such as "a release that failed in uat".
+
+    Empty if a standard change may cover it. ``change`` is that standard change, if it exists yet.
+    """
+    for each in events:
+        kind = each.event.type
+        # Test environments are there for failures, and for rehearsing a rollback.
+        is_routine = kind in (*_FAILURES, EventType.ROLLED_BACK) and not _concerns(each, [environment])
+        is_left_to_change = change is not None and _is_own(each, change) and kind is not EventType.SIGN_OFF_REJECTED
+        if not (is_routine or is_left_to_change or was_deployed_since(release, environment, each.at)):
+            return f"a release {_DESCRIPTIONS[kind].format(change=each.event.change, environment=each.environments[0])}"
+    return ""
+
+
+def was_deployed_since(release: Release, environment: str, instant: datetime | None) -> bool:
+    """Whether it was deployed and verified there since an event. Then people have decided, and knew of the event."""
+    passages = (each for each in release.status.environments if each.name == environment and each.verified_at)
+    return instant is not None and any(each.deployed_at > instant for each in passages)
+
+
+def with_voiding_events(change: ChangeRequest, events: Mapping[str, Sequence[AdverseEvent]]) -> ChangeRequest:
+    """The change with the events that void its approvals among its known failures. ``events`` are by stack.
+
+    Those from before the change are left out, so that a plan that comes back after a rejection has the same digest.
+    """
+    status = change.status
+    if change.spec.removes or not events:
+        return change
+    by_id = {f"{stack}/{each.id}": each for stack in events for each in events[stack] if each.event.type not in _PAUSES}
+    earlier = status.earlier_events
+    if earlier is None:
+        approved_at = _first_approval(change)
+        before = (key for key, each in by_id.items() if approved_at is None or (each.at and each.at < approved_at))
+        earlier = EarlierEvents(ids=tuple(sorted(before))[:MAX_KNOWN_FAILURES])
+    voiding = sorted(key for key, each in by_id.items() if key not in earlier.ids and _voids(each, change))
+    known = tuple(dict.fromkeys((*(status.known_failures or ()), *voiding)))
+    return change.with_fields(status=status.with_fields(earlier_events=earlier, known_failures=known or None))
+
+
+def _first_approval(change: ChangeRequest) -> datetime | None:
+    """When version 0.2.0 saw the oldest approval that stands. What happened before must not void it now."""
+    status, version = change.status, (change.metadata.generation, change.status.plan_digest)
+    latest = {(entry.by, entry.role): (index, entry) for index, entry in enumerate(status.approvals)}
+    approvals = ((index, entry) for index, entry in latest.values() if entry.decision == "Approved")
+    current = {index for index, entry in approvals if (entry.generation, entry.plan_digest) == version}
+    return min((each.at for each in status.observed if each.index in current), default=None)
+
+
+def _voids(adverse: AdverseEvent, change: ChangeRequest) -> bool:
+    kind = adverse.event.type
+    # Those of a bulk change may have the stack before them.
+    environments = {name.rpartition("/")[2] for name in change.spec.environments}
+    if kind is EventType.SIGN_OFF_REJECTED:
+        return True
+    if not _is_own(adverse, change):
+        return kind is not EventType.ROLLED_BACK or _concerns(adverse, environments)
+    # Gate ChangeControl knows what the change's own uses mean for their environment, but not for the others.
+    has_other_environments = not environments.issubset(adverse.environments)
+    is_bad_release = kind is EventType.UNHEALTHY or (kind is EventType.ROLLED_BACK and adverse.in_production)
+    return is_bad_release and has_other_environments
+
+
+def _concerns(adverse: AdverseEvent, environments: Iterable[str]) -> bool:
+    return adverse.in_production or not set(environments).isdisjoint(adverse.environments)
+
+
+def _is_own(adverse: AdverseEvent, change: ChangeRequest) -> bool:
+    return adverse.source_uid in (change.metadata.uid, *(use.promotion_uid for use in change.status.used_by))

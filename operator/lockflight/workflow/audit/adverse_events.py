@@ -1,0 +1,65 @@
+"""Find the adverse events of a release in the store's objects. Does no I/O."""
+
+from collections.abc import Iterator
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Release
+from lockflight.api.release_record import AdverseEvent
+from lockflight.policy.changes.adverse import events_in_objects
+from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.workflow.runtime.context import ReadContext
+from lockflight.workflow.runtime.keys import Index
+from lockflight.workflow.runtime.store import Store
+
+
+def shown_events(context: ReadContext, release: Release, besides: ChangeRequest | None = None) -> list[AdverseEvent]:
+    """What its changes and promotions show, including lifted events. The change ``besides`` is not read."""
+    store, stack, name = context.store, release.metadata.namespace, release.metadata.name
+    listed = (
+        *store.by_index(ChangeRequest, Index.CHANGES_NAMING, stack, name),
+        # A bulk change anywhere else has no say in other stacks.
+        *store.by_index(ChangeRequest, Index.BULK_CHANGES_FOR, context.options.root_namespace, f"{stack}/{name}"),
+    )
+    others = (each.metadata for each in listed if besides is None or each.metadata.uid != besides.metadata.uid)
+    # Read them by name, too: the index alone does not track their status.
+    changes = filter(None, (store.get(ChangeRequest, meta.namespace, meta.name) for meta in others))
+    promotions = store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, name)
+    # A new tier is an edit of the rules, which changes the plans anyway.
+    with store.without_tracking():
+        tiers = {each.metadata.name: each.spec.tier for each in store.list(Environment, stack)}
+    return list(events_in_objects(release, changes, promotions, _setbacks(store, release), tiers))
+
+
+def _setbacks(store: Store, release: Release) -> Iterator[Fate]:
+    stack, application = release.metadata.namespace, release.spec.application
+    for environment in sorted({each.spec.environment_ref.name for each in later_rollbacks(store, release)}):
+        yield from fates_of(store, stack, application).setbacks(stack, release.metadata.name, environment)
+
+
+def later_rollbacks(store: Store, release: Release) -> list[Promotion]:
+    """The rollbacks that may have undone the release. Without any, other promotions do not matter."""
+    stack = release.metadata.namespace
+    own = store.by_index(Promotion, Index.PROMOTIONS_OF_RELEASE, stack, release.metadata.name)
+    starts = [each.status.execution.started_at for each in own if each.status.execution]
+    # Its own promotions may have been deleted.
+    starts += (passage.deployed_at for passage in release.status.environments)
+    if not starts:
+        return []
+    rollbacks = store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, release.spec.application)
+    since = min(starts)
+    return [each for each in rollbacks if each.status.execution and each.status.execution.started_at >= since]
+
+
+def fates_of(store: Store, stack: str, application: str) -> Fates:
+    """What became of the application's deployments. These reads only explain its rollbacks, which are tracked."""
+
+    def replay() -> Fates:
+        rollbacks = store.by_index(Promotion, Index.ROLLBACKS_OF_APPLICATION, stack, application)
+        changes = (store.get(ChangeRequest, stack, each.status.change) for each in rollbacks if each.status.change)
+        return Fates((*store.promotions_of(stack, application), *store.siblings(stack, application).values(), *changes))
+
+    places = [(index, stack, application) for index in (Index.PROMOTIONS_OF_APPLICATION, Index.RELEASES_OF_APPLICATION)]
+    with store.without_tracking():
+        return store.cached(("fates", stack, application), places, replay)

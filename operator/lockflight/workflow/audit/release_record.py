@@ -1,0 +1,66 @@
+"""Read and keep the lasting record of a release. Every function raises PortError."""
+
+from collections.abc import Iterable
+
+from lockflight.api.auditrecord import AuditRecord, record_name
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Action, Promotion
+from lockflight.api.release import EarlierPassage, Release
+from lockflight.api.release_record import AdverseEvent, RecordedPromotion
+from lockflight.policy.approvals.lasting import earlier_passage
+from lockflight.policy.changes.adverse import adverse_entries, standing_events
+from lockflight.workflow.audit.adverse_events import fates_of, shown_events
+from lockflight.workflow.runtime.deps import Deps
+
+
+async def adverse_events(deps: Deps, release: Release, change: ChangeRequest | None) -> tuple[AdverseEvent, ...]:
+    """What stands against the release, for a decision on ``change``. The objects may be ahead of the audit trail."""
+    records = await deps.audit.release_records(release.metadata.namespace)
+    shown = shown_events(deps, release, besides=change)
+    return standing_events(release, records.adverse_events(release.spec.application), shown)
+
+
+async def seal_adverse_events(deps: Deps, stack: str, names: Iterable[str]) -> None:
+    """Record what the objects show against these releases. Whoever writes such an object calls this again."""
+    for name in names:
+        with deps.store.without_tracking():
+            release = deps.store.get(Release, stack, name)
+            shown = shown_events(deps, release) if release is not None else []
+        if release is not None and shown:
+            recorded = (await deps.audit.release_records(stack)).adverse_events(release.spec.application)
+            for entry in adverse_entries(release, recorded, shown, deps.clock.now()):
+                await deps.audit.seal(stack, entry)
+
+
+async def seal_events_of_promotion(deps: Deps, promotion: Promotion) -> None:
+    """The same for the release of a deployment, or for those that a rollback has taken back."""
+    stack, application = promotion.metadata.namespace, promotion.status.application
+    if promotion.spec.action is Action.DEPLOY:
+        await seal_adverse_events(deps, stack, [promotion.spec.release_ref.name])
+    elif application is not None:
+        undone = fates_of(deps.store, stack, application).undone_by(promotion)
+        await seal_adverse_events(deps, stack, [fate.release for fate in undone])
+
+
+async def recorded_promotions(deps: Deps, environment: Environment, application: str) -> tuple[RecordedPromotion, ...]:
+    """The latest promotions into the environment, not into a deleted one of the same name."""
+    meta = environment.metadata
+    promotions = (await deps.audit.release_records(meta.namespace)).promotions(application, meta.name)
+    return tuple(each for each in promotions if each.started_at >= (meta.creation_timestamp or each.started_at))
+
+
+async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierPassage, ...]:
+    """Where a deleted Release of the same version and content was verified."""
+    stack, passages = release.metadata.namespace, []
+    for environment in tuple(deps.store.list(Environment, stack)):
+        verified = [
+            each
+            for each in await recorded_promotions(deps, environment, release.spec.application)
+            if each.verified_at and (each.version, each.release_digest) == (release.spec.version, release.status.digest)
+        ]
+        # A rollback applies Helm's revision, so only a deployment names the images.
+        if (last := max(verified, key=lambda each: (not each.is_rollback, each.started_at), default=None)) is not None:
+            start = await deps.hub.get("AuditRecord", deps.options.root_namespace, record_name(stack, last.sequence))
+            passages.append(earlier_passage(last, environment, start.spec if isinstance(start, AuditRecord) else None))
+    return tuple(passages)
