@@ -317,7 +317,7 @@ class Snapshot:
     assumes_route: bool = False
     """Only in forecasts: the change that asks for a route gets its approvals."""
     adverse_events: tuple[AdverseEvent, ...] = ()
-    """Under a change: what stands against the release's digest. Only the operator knows those of deleted objects."""
+    """Where people decide: what stands against the release. Only the operator knows those of deleted objects."""
     recorded_promotions: tuple[RecordedPromotion, ...] = ()
     """The latest promotions to the target according to the audit trail. Only the operator knows them."""
 

@@ -50,7 +50,8 @@ async def _accepted_patch(company: Company) -> str:
 async def _second_test_in_uat(company: Company, release: str) -> None:
     await company.promote(release, "uat", name="second-try")
     await company.advance(minutes=5)
-    await company.sign_off("second-try", "ben")
+    said = await company.run("ben", "sign-off second-try --role business --yes")
+    assert "bea rejected an earlier test of this release in uat" in said
     await company.advance(minutes=5)
 
 
@@ -114,6 +115,7 @@ async def test_a_rejection_in_uat_voids_the_approval_until_the_board_decides_aga
     await company.until("2027-02-19")
     await company.sign_off(f"{release}-uat", "bea", decision="Rejected")
     await company.advance(minutes=5)
+    assert "rejected in uat by bea" in company.read("train").stdout
     await _second_test_in_uat(company, release)
     promotion = await company.promote(release, "production")
     await company.until("2027-02-23")

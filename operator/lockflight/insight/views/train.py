@@ -85,12 +85,14 @@ class Passenger:
     """The candidate whose place it took after the cut-off."""
     challengers: tuple[str, ...] = ()
     """The open changes that ask for its place."""
+    rejections: tuple[str, ...] = ()
+    """Who has rejected its sign-off, and where, as long as it has not started in production."""
 
     @property
     def remarks(self) -> tuple[str, ...]:
-        """Whether it is late, or may lose its place."""
+        """Whether it is late, was rejected, or may lose its place."""
         late = (f"late, in place of {self.replaces}",) if self.replaces else ()
-        return (*late, *(f"change {name} asks to replace it" for name in self.challengers))
+        return (*late, *self.rejections, *(f"change {name} asks to replace it" for name in self.challengers))
 
     @property
     def has_failed(self) -> bool:
@@ -374,6 +376,7 @@ def _passenger(  # noqa: PLR0913
             fate=told,
             replaces=row.replaces,
             challengers=tuple(_challengers(content.changes, release)) if status.execution is None else (),
+            rejections=tuple(_rejections(content, release)) if status.execution is None else (),
             earlier=_other_setbacks(content.fates.setbacks(*place), told),
             **more,
         )
@@ -400,6 +403,12 @@ def _passenger(  # noqa: PLR0913
     if not tasks:
         return forecast(Standing.READY, "nothing is missing")
     return forecast(_standing_with(tasks), "", tasks=tasks)
+
+
+def _rejections(content: StackContent, release: Release) -> Iterator[str]:
+    for promotion in _into(content, release.metadata.name, [*content.gates.effective_environments]):
+        for entry in (each for each in promotion.status.sign_offs if each.decision == "Rejected"):
+            yield f"rejected in {promotion.spec.environment_ref.name} by {entry.by or 'somebody'}"
 
 
 def _challengers(changes: Iterable[ChangeRequest], release: Release) -> Iterator[str]:

@@ -5,6 +5,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.common import Tier
+from lockflight.api.history import EventType
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Boarded, Release
 from lockflight.api.routes import MAX_ROUTE_TEXT, MAX_WARNINGS, RouteKind, RouteStatus
@@ -86,12 +87,21 @@ def route_of_promotion(s: Snapshot, verdicts: Sequence[NamedVerdict], now: datet
     """Return what the promotion's status says about its route; None if nothing is unusual."""
     starts = all(each.verdict.open for each in verdicts)
     route, displaced = route_of(s, now, for_gates=starts), displaced_release(s)
-    warnings = [each.verdict.message[:MAX_ROUTE_TEXT] for each in verdicts if each.verdict.reason in _WARNINGS]
+    of_gates = (each.verdict.message for each in verdicts if each.verdict.reason in _WARNINGS)
+    warnings = [each[:MAX_ROUTE_TEXT] for each in dict.fromkeys((*of_gates, *_earlier_rejections(s)))]
     status = route.status().with_fields(
         displaces=displaced.metadata.name if displaced and right_to_displace(s, route, now) else None,
         warnings=tuple(warnings[:MAX_WARNINGS]) if warnings and _deploys_for_test(s) else None,
     )
     return status if route != Route() or status.displaces or status.warnings else None
+
+
+def _earlier_rejections(s: Snapshot) -> Iterator[str]:
+    """Whoever signs off a second test has to know that somebody has rejected the first."""
+    for event in (each.event for each in s.adverse_events):
+        if event.type is EventType.SIGN_OFF_REJECTED and event.environment == s.promotion.spec.environment_ref.name:
+            comment = f": {' '.join(event.comment.split())}" if event.comment else ""
+            yield f"{event.by or 'somebody'} rejected an earlier test of this release in {event.environment}{comment}"
 
 
 def _earlier_train(s: Snapshot, release: Release, other: Release, now: datetime) -> Boarded | None:

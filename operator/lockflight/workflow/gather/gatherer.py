@@ -325,12 +325,13 @@ async def _add_rights(deps: Deps, snapshot: Snapshot, *, fresh: bool) -> Snapsho
 
 async def _with_record(deps: Deps, s: Snapshot) -> Snapshot:
     """The snapshot with the lasting record of the release and of its target."""
-    if s.release is None or s.environment is None:
+    if s.release is None or s.environment is None or s.effective is None:
         return s
+    people_decide = s.change is not None or (s.effective.spec.exit is not None and s.effective.spec.exit.sign_offs)
     return replace(
         s,
         recorded_promotions=await recorded_promotions(deps, s.environment, s.release.spec.application),
-        adverse_events=await adverse_events(deps, s.release, s.change) if s.change is not None else (),
+        adverse_events=await adverse_events(deps, s.release, s.change) if people_decide else (),
         rejected_changes=await _recorded_rejections(deps, s, s.release),
     )
 
