@@ -2805,6 +2805,11 @@ spec:
                       description: The Promotion that was started under another change to return to an earlier release.
                       maxLength: 253
                       type: string
+                    trainEnd:
+                      description: When the train's time ends, if that was the change's schedule.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     unhealthy:
                       description: True if the release failed its watch period.
                       type: boolean

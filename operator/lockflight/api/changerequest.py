@@ -533,6 +533,7 @@ class Use(Schema):
     earlier_reviews: int | None = Field(
         None, description="The number of reviews that the change had at that time. They no longer count."
     )
+    train_end: Time | None = Field(None, description="When the train's time ends, if that was the change's schedule.")
 
     @property
     def failed_later(self) -> bool:

@@ -42,6 +42,16 @@ async def emergency_fix(company, version, base):
     assert await company.running("production") == {"app": version}
 
 
+async def test_the_change_of_a_train_covers_its_rollback_until_a_day_after_the_train(company):
+    await train_leaves(company)
+    await company.until("2027-02-26", 8)
+    later = await company.copy()
+    await company.run("jo", ROLL_BACK)
+    assert await company.running("production") == {"app": "1.0.0"}
+    await later.until("2027-02-26", 9)
+    assert "requires a change" in await later.run("jo", ROLL_BACK, exit_code=1)
+
+
 async def test_a_waiting_rollback_does_not_undo_the_fix_that_came_first(company):
     await approved_rollback_waits(company)
     await emergency_fix(company, "1.1.1", "1.1.0")

@@ -30,7 +30,7 @@ class BackOut:
 
 
 def back_out_until(change: ChangeRequest, rollbacks: Collection[str] = ()) -> datetime | None:
-    """Return until when the change covers its rollback: as planned, or a day after its schedule or its last use.
+    """Return until when the change covers its rollback: as planned, or a day after its schedule, train, or last use.
 
     ``rollbacks`` are the UIDs of rollbacks under this change, which do not extend the time.
     """
@@ -39,8 +39,9 @@ def back_out_until(change: ChangeRequest, rollbacks: Collection[str] = ()) -> da
         return plan.until
     if change.spec.schedule is not None:
         return change.spec.schedule.end + DEFAULT_BACK_OUT
-    last_use_at = max((use.at for use in change.status.used_by if use.promotion_uid not in rollbacks), default=None)
-    return last_use_at + DEFAULT_BACK_OUT if last_use_at is not None else None
+    deployments = (use for use in change.status.used_by if use.promotion_uid not in rollbacks)
+    end = max((time for use in deployments for time in (use.at, use.train_end) if time is not None), default=None)
+    return end + DEFAULT_BACK_OUT if end is not None else None
 
 
 def uses_with_setbacks(change: ChangeRequest, promotions: Sequence[Promotion]) -> tuple[Use, ...]:

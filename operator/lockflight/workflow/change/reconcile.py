@@ -37,6 +37,7 @@ from lockflight.workflow.change.gather import (
 )
 from lockflight.workflow.change.obstacles import set_obstacles
 from lockflight.workflow.change.past import with_past
+from lockflight.workflow.change.train import train_of
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, key_of
 from lockflight.workflow.runtime.status import write_status
@@ -144,6 +145,7 @@ async def record_use(  # noqa: PLR0913
     Raises ConflictError if the change was modified since it was read, so that a withdrawn approval is never used.
     """
     uid, environment = promotion.metadata.uid, promotion.spec.environment_ref.name
+    train = train_of(deps, change) if promotion.spec.action is Action.DEPLOY else None
     use = Use(
         environment=qualified_name(promotion.metadata.namespace, environment) if change.spec.releases else environment,
         promotion_uid=uid,
@@ -153,6 +155,9 @@ async def record_use(  # noqa: PLR0913
         rollback=promotion.spec.action is Action.ROLLBACK or None,
         approvals=approvals,
         earlier_reviews=len(change.status.review) or None,
+        train_end=train.end
+        if train is not None and train.keeps_approvals and train.start <= deps.clock.now()
+        else None,
     )
     other_uses = tuple(recorded for recorded in change.status.used_by if recorded.promotion_uid != uid)
     if promotion.status.waves:
