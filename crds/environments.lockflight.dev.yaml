@@ -1858,7 +1858,7 @@ spec:
                   or onFailure.
                 properties:
                   duration:
-                    description: Length of the watch period. A later promotion ends it early.
+                    description: Length of the watch period. A later release ends it early, once that is verified.
                     maxLength: 24
                     pattern: ^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$
                     type: string

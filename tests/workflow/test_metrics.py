@@ -1,6 +1,5 @@
 """Releases are judged by their metrics: in a verification, during a soak, and in a watch period."""
 
-from dataclasses import replace
 from datetime import datetime, timedelta
 
 import pytest
@@ -14,77 +13,13 @@ from lockflight.operations.deployed import why_deploy_again
 from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.delivery import deployments, recoveries
 from lockflight.policy.environments.queue import expected_duration
-from lockflight.policy.notifications.news import news_item
 from lockflight.ports.metrics_servers import InvalidQueryError
 from lockflight.workflow.gather.snapshot import build_snapshot, cached_objects
-from tests.fakes.metrics_servers import FakeMetricsServers
+from tests.workflow.measured import EMERGENCIES, ERRORS, WATCH, MeasuredWorld, verified
 from tests.workflow.test_standard import stack as catalog
 from tests.workflow.test_standard import standard
 from tests.workflow.test_waves import approved, regions, versions
-from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE, UAT, FakeWorld
-
-RULE = {"server": "main", "query": 'errors{namespace="{namespace}",version=~"{version}"}', "threshold": {"max": 0.01}}
-ERRORS = {"name": "errors", **RULE}
-WATCH = {"watch": {"duration": "30m", "metrics": [ERRORS]}}
-EMERGENCIES = {
-    "changeControl": {**PRODUCTION["changeControl"], "emergency": {"approvals": [{"role": "cab"}], "bypass": ["Soak"]}}
-}
-
-
-def verified(**rule):
-    return {
-        "exit": {"verification": [{"name": "errors", "metrics": {**RULE, "count": 3, **rule}}, *SMOKE["verification"]]}
-    }
-
-
-class MeasuredWorld(FakeWorld):
-    servers = (MetricsServer(name="main", url="http://main.example"),)
-    prometheus = None
-
-    def start(self):
-        process = super().start()
-        self.prometheus = self.prometheus or FakeMetricsServers(self.clock)
-        process.deps.metrics_servers = self.prometheus
-        process.deps.options = replace(process.deps.options, metrics_servers=self.servers)
-        return process
-
-    async def minutes(self, count):
-        for _ in range(count):
-            await self.advance(minutes=1)
-
-    async def deploy(self, version, environment="integration", strategy="HelmRollback", raise_change=None, **spec):
-        release = f"payments-{version}" if spec.pop("exists", False) else await self.release(version, **spec)
-        if environment == "production":
-            first = not await self.running(environment)
-            await (raise_change or self.change)(f"chg-{version}", release, "Uninstall" if first else strategy)
-            await self.settle()
-            await self.approve(f"chg-{version}")
-        promotion = await self.promote(release, environment)
-        await self.settle()
-        return promotion
-
-    async def upgrade(self, environment, rules, **given):
-        """Deploy 1.0.0 without the rules, and 1.1.0 with them."""
-        spec = PRODUCTION | EMERGENCIES if environment == "production" else INTEGRATION
-        await self.environment(environment, spec)
-        await self.deploy("1.0.0", environment)
-        await self.advance(hours=1)
-        await self.environment(environment, spec | rules)
-        return await self.deploy("1.1.0", environment, **given)
-
-    async def analysis(self, promotion):
-        checks = (await self.status("Promotion", promotion))["verification"]
-        return next(each["analysis"] for each in checks if each["name"] == "errors")
-
-    async def watched(self, promotion):
-        return (await self.status("Promotion", promotion))["watch"]
-
-    async def condition(self, kind, name, condition):
-        conditions = (await self.status(kind, name))["conditions"]
-        return next((each for each in conditions if each["type"] == condition), None)
-
-    def news(self):
-        return [item for record in self.records(AuditAction.MEASURED) if (item := news_item(record.spec))]
+from tests.workflow.world import INTEGRATION, PRODUCTION, UAT
 
 
 @pytest.fixture

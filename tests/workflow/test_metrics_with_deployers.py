@@ -14,8 +14,8 @@ from lockflight.workflow.promotion.canaries import POLL_INTERVAL
 from tests.canaries import at_step, rollout, template
 from tests.fakes.tools import FakeTools, merged, unpacked
 from tests.waiting import MAX_WAIT
+from tests.workflow.measured import ERRORS, RULE, WATCH, MeasuredWorld
 from tests.workflow.test_deployers import image
-from tests.workflow.test_metrics import ERRORS, RULE, WATCH, MeasuredWorld
 from tests.workflow.world import PRODUCTION, UAT
 
 VERIFIED = {"exit": {"verification": [{"name": "errors", "metrics": {**RULE, "count": 2}}]}}
@@ -161,6 +161,21 @@ async def test_a_release_is_measured_once_it_is_applied_and_a_bad_one_is_rolled_
     world.prometheus.report(0.2)
     await world.minutes(1)
     assert await world.phase(promotion) == "RolledBack"
+    await world.assert_runs("production", "1.0.0")
+
+
+@pytest.mark.parametrize("deployer", ["ArgoCD", "Flux"])
+async def test_a_release_is_not_verified_if_its_tool_was_pointed_to_another_artifact(deployer):
+    world = DeployedWorld(deployer, has_canary=False)
+    promotion = await world.upgrade("production", VERIFIED)
+    earlier = next(iter(world.tools.registry)).partition("@")[2]
+    if deployer == "Flux":
+        world.tools.flux["payments-production"][flux.SOURCE]["spec"]["ref"]["digest"] = earlier
+    else:
+        world.tools.applications["payments-production"]["spec"]["source"]["targetRevision"] = earlier
+    await world.minutes(3)
+    assert await world.phase(promotion) == "RolledBack"
+    assert f"points to {earlier}, which Lockflight did not pin" in await world.succeeded_message(promotion)
     await world.assert_runs("production", "1.0.0")
 
 

@@ -137,7 +137,9 @@ MetricChecks = Annotated[tuple[MetricCheck, ...], Field(min_length=1, max_length
 class Watch(Schema):
     """Measures a release after it is verified. If it fails, the rollback plan of its change decides, or onFailure."""
 
-    duration: Timeout = Field(description="Length of the watch period. A later promotion ends it early.")
+    duration: Timeout = Field(
+        description="Length of the watch period. A later release ends it early, once that is verified."
+    )
     metrics: MetricChecks
 
 
@@ -208,6 +210,7 @@ class Analysis(Schema):
     allowed_failures: int = Field(0, description="How many of them may be unhealthy.")
     outage_timeout: Duration
     started_at: Time = Field(description="Start time.")
+    resumed_at: Time | None = Field(None, description="When the release ran again after a later promotion was undone.")
     next_at: Time = Field(description="The time of the next measurement. Missed ones are made up for.")
     finished_at: Time | None = Field(None, description="End time.")
     healthy: int = Field(0, description="Number of healthy measurements.")

@@ -221,7 +221,7 @@ def _afterwards(subject: str, use: Use, deployment: Deployment | None) -> Iterat
     if use.unhealthy or (deployment and deployment.failed_later):
         yield f"{subject} failed while its metrics were watched."
     if use.unwatched:
-        yield f"{subject}: its watch period has no result, because values were missing."
+        yield f"{subject}: its watch period has no result, because values were missing, or something else ran."
     if use.rolled_back_by:
         yield f"{subject}: promotion {use.rolled_back_by} was started under another change to roll it back."
 

@@ -2041,8 +2041,8 @@ spec:
                   the rollback plan of its change decides, or onFailure.
                 properties:
                   duration:
-                    description: Length of the watch period. A later promotion ends
-                      it early.
+                    description: Length of the watch period. A later release ends
+                      it early, once that is verified.
                     maxLength: 24
                     pattern: ^([0-9]{1,4}[wd]|[0-9]{1,6}[hms])+$
                     type: string

@@ -1838,6 +1838,12 @@ spec:
                       - until
                       - state
                       type: object
+                    resumedAt:
+                      description: When the release ran again after a later promotion
+                        was undone.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
                     ruleDigest:
                       description: 'For a soak: digest of the check and the soak time.'
                       maxLength: 71
@@ -2153,6 +2159,12 @@ spec:
                           - until
                           - state
                           type: object
+                        resumedAt:
+                          description: When the release ran again after a later promotion
+                            was undone.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
                         ruleDigest:
                           description: 'For a soak: digest of the check and the soak
                             time.'
@@ -2469,6 +2481,12 @@ spec:
                           - until
                           - state
                           type: object
+                        resumedAt:
+                          description: When the release ran again after a later promotion
+                            was undone.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
                         ruleDigest:
                           description: 'For a soak: digest of the check and the soak
                             time.'
@@ -3052,6 +3070,12 @@ spec:
                                 - until
                                 - state
                                 type: object
+                              resumedAt:
+                                description: When the release ran again after a later
+                                  promotion was undone.
+                                format: date-time
+                                pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                                type: string
                               ruleDigest:
                                 description: 'For a soak: digest of the check and
                                   the soak time.'

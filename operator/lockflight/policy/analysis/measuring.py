@@ -90,7 +90,14 @@ def first_measurement(rule: MetricRule, subject: Subject, since: datetime) -> da
     return max(since + initial_delay(rule) + parse_duration(rule.interval), ranges_begin + reach_of(rule.query).range)
 
 
-def margin_before_range(rule: MetricRule) -> timedelta:
+def resume_analysis(analysis: Analysis, since: datetime, warm_up: timedelta) -> Analysis:
+    """The analysis when its release runs again. As at the start, no measurement reaches back to the one in between."""
+    reach = margin_before_range(analysis) + reach_of(analysis.query).range
+    next_at = max(analysis.next_at, since + max(warm_up + parse_duration(analysis.interval), reach))
+    return analysis.with_fields(resumed_at=since, next_at=next_at) if is_running(analysis) else analysis
+
+
+def margin_before_range(rule: MetricRule | Analysis) -> timedelta:
     """Old pods take a while to end, and VictoriaMetrics also uses the last sample before a range."""
     seconds = reach_of(rule.query).range.total_seconds()
     if not seconds:
@@ -228,7 +235,7 @@ def with_answer(analysis: Analysis, values: Sequence[float], now: datetime) -> A
 
 def own_lookback(analysis: Analysis) -> timedelta | None:
     """The lookback that keeps older samples than its start out of the next measurement; None if there can be none."""
-    elapsed = analysis.next_at - analysis.started_at
+    elapsed = analysis.next_at - (analysis.resumed_at or analysis.started_at)
     return elapsed if elapsed < LOOKBACK and reach_of(analysis.query).has_instant_selector else None
 
 

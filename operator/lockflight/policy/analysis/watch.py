@@ -20,7 +20,9 @@ from lockflight.policy.analysis.measuring import (
     fewest_measurements,
     first_measurement,
     has_given_up,
+    initial_delay,
     is_running,
+    resume_analysis,
     start_analysis,
     time_to_measure,
     why_blind,
@@ -84,6 +86,29 @@ def judge_watch(watch: WatchStatus, analyses: Iterable[Analysis], ended_by: str 
     if unknown := [each for each in current if each.state is not AnalysisState.PASSED]:
         return _ended(watch, AnalysisState.INCONCLUSIVE, _listed(unknown), now)
     return _ended(watch, AnalysisState.PASSED, "healthy throughout the watch period", now)
+
+
+def watched_since(watch: WatchStatus) -> datetime:
+    """Since when the release has run without an interruption."""
+    return max((each.resumed_at or each.started_at for each in watch.analyses), default=watch.until)
+
+
+def resume_watch(watch: WatchStatus, since: datetime, rule: Watch | None) -> WatchStatus:
+    """The watch period when its release runs again. It is extended by the time in which nothing could be measured."""
+    warm_ups = {check.name: initial_delay(check) for check in rule.metrics} if rule else {}
+    analyses = tuple(resume_analysis(each, since, warm_ups.get(each.name, timedelta())) for each in watch.analyses)
+    until = watch.until + max(new.next_at - old.next_at for old, new in zip(watch.analyses, analyses, strict=True))
+    return watch.with_fields(analyses=analyses, until=until, message=_watching(until))
+
+
+def pause_watch(watch: WatchStatus, promotion: str) -> WatchStatus:
+    """The watch period while a later promotion may still back out."""
+    return watch.with_fields(message=f"paused until promotion {promotion} is verified, or has backed out")
+
+
+def without_result(watch: WatchStatus, cause: str, now: datetime) -> WatchStatus:
+    """The watch period when its measurements cannot show that the release is healthy."""
+    return _ended(watch, AnalysisState.INCONCLUSIVE, cause[:1024], now)
 
 
 def _after_the_period(analysis: Analysis, until: datetime, now: datetime) -> Analysis:

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
 from lockflight.policy.changes.emergency import is_emergency
@@ -14,6 +14,7 @@ from lockflight.policy.changes.route_advice import how_to_permit
 from lockflight.policy.changes.two_lines import protected_test
 from lockflight.policy.environments.pause import next_cluster_starts_at, watch_before_next_cluster
 from lockflight.policy.environments.queue import promotion_ahead
+from lockflight.policy.environments.replaced import is_undone
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
 from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.environments.waves import clusters_with_release
@@ -163,7 +164,7 @@ def _deployment_since_request(inputs: GateInput) -> Promotion | None:
 
 def _begun_after(promotions: Iterable[Promotion], since: datetime) -> Promotion | None:
     begun = (p for p in promotions if p.status.execution and p.status.execution.started_at > since)
-    return next((p for p in begun if p.status.phase is not Phase.ROLLED_BACK), None)
+    return next((p for p in begun if not is_undone(p)), None)
 
 
 def _foreign_lock(s: Snapshot) -> Revision | None:

@@ -1,7 +1,7 @@
 """Compare live objects with the rendered manifests: after each apply, and every minute in UAT and Production."""
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
@@ -14,6 +14,7 @@ from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Tier, conditio
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
 from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.environments.replaced import is_image
 from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, image_registries
 from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.live.additions import describe_remedy
@@ -26,6 +27,7 @@ from lockflight.policy.live.manifest_comparison import (
     break_glass_writes,
     compare_with_manifests,
 )
+from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.plans.writers import with_keys
 from lockflight.policy.promotion.canaries.following import allowed_images, foreign_images
@@ -84,6 +86,17 @@ async def compare_applied(run: PlannedRun) -> Failure | None:
             f"live objects in {run.namespace} differ from the rendered manifests: {describe_differences(differences)}"
         )
     )
+
+
+async def compare_images(
+    deps: Deps, effective: EffectiveEnvironment, namespace: str, applied: Iterable[Mapping[str, Any]]
+) -> tuple[Difference, ...]:
+    """The images of workloads that are not those that were applied. Raises PortError."""
+    workloads = [obj for obj in applied if has_pods(obj) and not is_hook(obj)]
+    if not workloads:
+        return ()
+    live = await deps.target.live(namespace, tuple(ref_of(obj, namespace) for obj in workloads), pods=False)
+    return tuple(each for each in _differences(deps, workloads, live, effective, namespace) if is_image(each.path))
 
 
 async def _applied_objects(run: PlannedRun) -> tuple[Mapping[str, Any], ...]:

@@ -6,7 +6,7 @@ It continues from the status and from what is in Helm's storage.
 """
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -61,6 +61,7 @@ from lockflight.workflow.helm.run import (
 from lockflight.workflow.helm.start_problems import Awaited, awaited_refs
 from lockflight.workflow.helm.take_over import take_over_objects
 from lockflight.workflow.live.compare import compare_applied
+from lockflight.workflow.live.replaced import find_replacement
 from lockflight.workflow.plans.rendering import comparable_objects
 from lockflight.workflow.promotion import canaries, external, metrics
 from lockflight.workflow.promotion.external import Pause
@@ -162,7 +163,9 @@ async def _run_stage(run: Run, gathered: Gathered, *, resumed: bool) -> Failure 
         case Stage.REPORTED if failed := failed_verification(run.status):
             return Failure(f"verification {failed.name} failed: {failed.message}")
         case Stage.REPORTED if run.release and run.effective:
-            failure = await canaries.check_images(run)
+            # Others have verified it in all clusters.
+            clusters = [wave.cluster for wave in run.status.waves] or [cluster_of(run.namespace)]
+            failure = await canaries.check_images(run) or await _check_that_it_ran(run, s, clusters)
             if failure is None:
                 await _complete(run, s, run.release, run.effective)
             return failure
@@ -209,7 +212,7 @@ async def _apply_and_test(run: PlannedRun, gathered: Gathered, *, resumed: bool)
 
 async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> Failure | Pause | None:
     """Continue once our own verifications have passed in this cluster: with the next, with others, or to the end."""
-    if failure := await canaries.check_images(run):
+    if failure := await canaries.check_images(run) or await _check_that_it_ran(run, s, [cluster_of(run.namespace)]):
         return failure
     watch = None
     if next_wave(run.status) is not None:
@@ -219,6 +222,17 @@ async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveE
     if pause is None:
         await _complete(run, s, release, effective)
     return pause
+
+
+async def _check_that_it_ran(run: Run, s: Snapshot, clusters: Sequence[str]) -> Failure | None:
+    """Checks only verify the release if it was what ran meanwhile. Raises PortError."""
+    if s.environment is None or s.effective is None or not (run.status.verification or run.status.canaries):
+        return None
+    promotion = run.promotion.with_fields(status=run.status)
+    found = await find_replacement(run.deps, promotion, s.environment, s.effective, clusters)
+    if found is None:
+        return None
+    return Failure(run.shown(f"it is not verified, because {found}"), summary="It was replaced during its verification")
 
 
 def _new_run(deps: Deps, gathered: Gathered, promotion: Promotion, running: RunningPromotion) -> Run:

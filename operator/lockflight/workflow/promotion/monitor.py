@@ -5,7 +5,7 @@ rollback is a promotion of its own, which passes the gates like one that a perso
 """
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -26,21 +26,27 @@ from lockflight.policy.analysis.watch import (
     is_watched,
     is_watching,
     judge_watch,
+    pause_watch,
+    resume_watch,
     start_watch,
+    watched_since,
+    without_result,
 )
+from lockflight.policy.environments.replaced import has_taken_over, is_undone
 from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.environments.waves import pause_between_clusters, with_watch_result
 from lockflight.policy.promotion.after_watch import is_recorded, too_late, with_remediation
 from lockflight.policy.promotion.decision import Finish, Wait
 from lockflight.policy.records import blocked_rollback_entry, soak_entry, watch_entry
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
-from lockflight.ports.errors import GoneError, RefusedError
+from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.analysis.measure import measure_all, next_measurement
 from lockflight.workflow.change.debts import owe_metrics
 from lockflight.workflow.gather import gatherer
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.helm.run import Run
+from lockflight.workflow.live.replaced import find_replacement
 from lockflight.workflow.promotion.external import deployed_after
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import truncate, write_status
@@ -50,6 +56,7 @@ MAX_SOAK_PAUSE: Final = timedelta(minutes=10)
 """A soak is in no hurry, so it takes the measurements of up to this time at once."""
 ROLLBACK_PATIENCE: Final = timedelta(minutes=2)
 """How long an automatic rollback may wait before people are told."""
+_NEVER: Final = datetime.max.replace(tzinfo=UTC)
 
 
 def begin_watch(run: Run, s: Snapshot, release: Release, effective: EffectiveEnvironment) -> WatchStatus | None:
@@ -85,12 +92,16 @@ def soaking_promotions(deps: Deps, release: Release) -> Iterator[Promotion]:
 async def monitor(deps: Deps, promotion: Promotion) -> datetime | None:
     """Take the measurements that are due, and act on their results. Returns when to continue. Raises PortError."""
     promotion = deps.store.promotion(promotion.metadata.uid) or promotion
+    before = promotion.status.watch
     if is_watched(promotion):
         promotion = await _watch(deps, promotion)
     if promotion.status.verified_at is not None and (deps.options.metrics_servers or promotion.status.soak):
         promotion = await _soak(deps, promotion)
     watch = promotion.status.watch
     times = [next_measurement(deps, each) for each in (watch.analyses if watch else ()) if is_running(each)]
+    if watch == before:
+        # A measurement that is due, and was not taken, waits for a later promotion or for a cluster.
+        times = [time if time > deps.clock.now() else deps.clock.now() + deps.options.plan_retry for time in times]
     times += [_next_soak_pass(deps, each) for each in promotion.status.soak or () if is_running(each)]
     return min(times, default=None)
 
@@ -99,6 +110,11 @@ def _later_promotions(deps: Deps, promotion: Promotion) -> list[Promotion]:
     """Those that have begun to change the same target since, the first one first."""
     peers = deps.store.others_into_target(promotion)
     return sorted((peer for peer in peers if deployed_after(peer, promotion)), key=execution_order)
+
+
+def _lasting_promotions(deps: Deps, promotion: Promotion) -> list[Promotion]:
+    """The later ones that were not undone."""
+    return [each for each in _later_promotions(deps, promotion) if not is_undone(each)]
 
 
 def _start_of_first(promotions: Sequence[Promotion]) -> datetime | None:
@@ -128,7 +144,7 @@ def _is_recorded(deps: Deps, promotion: Promotion) -> bool:
     return is_recorded(
         promotion,
         store.get(Release, stack, spec.release_ref.name),
-        store.get(Environment, stack, spec.environment_ref.name),
+        _environment_of(deps, promotion),
         store.get(ChangeRequest, namespace or stack, name) if name else None,
         deps.clock.now(),
     )
@@ -142,15 +158,19 @@ def _with_watch(promotion: Promotion, watch: WatchStatus) -> PromotionStatus:
 
 
 async def _measure_watch(deps: Deps, promotion: Promotion, before: WatchStatus) -> Promotion:
-    stack, later = promotion.metadata.namespace, _later_promotions(deps, promotion)
+    stack, since = promotion.metadata.namespace, watched_since(before)
+    later = [each for each in _later_promotions(deps, promotion) if (_undone_at(each) or _NEVER) > since]
     until = min(before.until, _start_of_first(later) or before.until)
     analyses = await measure_all(deps, stack, before.analyses, until, measured_namespace(promotion))
+    watch = judge_watch(before, analyses, None, deps.clock.now())
     # A later promotion must not hide a failure that came before it, and that the server is about to have.
-    ended_by = later[0].metadata.name if later and not awaits_answers(analyses, until) else None
-    watch = judge_watch(before, analyses, ended_by, deps.clock.now())
+    if watch.state is AnalysisState.RUNNING and later and not awaits_answers(analyses, until):
+        watch = _interrupted_watch(deps, promotion, watch, later[0])
+    if watch.state is AnalysisState.PASSED:
+        watch = await _unless_replaced(deps, promotion, watch) or before
     if watch.state is AnalysisState.FAILED:
         snapshot = await gatherer.fresh_snapshot_without_helm(deps, promotion)
-        watch = with_remediation(watch, snapshot, _later_promotions(deps, promotion), deps.clock.now())
+        watch = with_remediation(watch, snapshot, _lasting_promotions(deps, promotion), deps.clock.now())
     is_news = (watch.state, watch.blind_at) != (before.state, before.blind_at)
     if is_news:
         # The record comes first: nothing would write it later, because the promotion itself has ended.
@@ -168,6 +188,44 @@ async def _measure_watch(deps: Deps, promotion: Promotion, before: WatchStatus) 
     return written
 
 
+def _undone_at(promotion: Promotion) -> datetime | None:
+    finished_at = promotion.status.finished_at
+    return finished_at.replace(microsecond=0) if finished_at is not None and is_undone(promotion) else None
+
+
+def _interrupted_watch(deps: Deps, promotion: Promotion, watch: WatchStatus, later: Promotion) -> WatchStatus:
+    """The watch period, measured up to the start of a later promotion, according to what has become of that one."""
+    name, now = later.metadata.name, deps.clock.now()
+    if (undone_at := _undone_at(later)) is not None:
+        environment = _environment_of(deps, promotion)
+        rule = effective_environment(deps, environment).spec.watch if environment else None
+        return resume_watch(watch, undone_at, rule)
+    if has_taken_over(later):
+        return judge_watch(watch, watch.analyses, name, now)
+    if later.status.finished_at is None:
+        return pause_watch(watch, name)
+    return without_result(watch, f"promotion {name} interrupted it, and was neither verified nor backed out", now)
+
+
+async def _unless_replaced(deps: Deps, promotion: Promotion, passed: WatchStatus) -> WatchStatus | None:
+    """The watch period without a result if it may have measured another release. None while that is not known."""
+    environment, now = _environment_of(deps, promotion), deps.clock.now()
+    if environment is None or _lasting_promotions(deps, promotion):
+        return passed
+    effective, clusters = effective_environment(deps, environment), {each.cluster or "" for each in passed.analyses}
+    try:
+        found = await find_replacement(deps, promotion, environment, effective, sorted(clusters))
+    except PortError as error:
+        unknown = f"it is not known whether the release still runs: {error}"
+        return without_result(passed, unknown, now) if too_late(passed, now) else None
+    # A promotion may have begun during the requests.
+    return passed if found is None or _lasting_promotions(deps, promotion) else without_result(passed, found, now)
+
+
+def _environment_of(deps: Deps, promotion: Promotion) -> Environment | None:
+    return deps.store.get(Environment, promotion.metadata.namespace, promotion.spec.environment_ref.name)
+
+
 async def _create_rollback(deps: Deps, promotion: Promotion, watch: WatchStatus) -> WatchStatus:
     """Create the promotion that rolls back. Its name is fixed, so that a crash cannot lead to a second one."""
     meta = promotion.metadata
@@ -175,7 +233,7 @@ async def _create_rollback(deps: Deps, promotion: Promotion, watch: WatchStatus)
     with_rollback = watch.with_fields(rollback=name, message=truncate(f"{watch.message}: promotion {name}"))
     if deps.store.get(Promotion, meta.namespace, name) is not None:
         return with_rollback
-    if later := _later_promotions(deps, promotion):
+    if later := _lasting_promotions(deps, promotion):
         outcome = f"promotion {later[0].metadata.name} came first, so it is not rolled back"
         return await _hold_instead(deps, promotion, watch, outcome)
     if late := too_late(watch, deps.clock.now()):

@@ -1,0 +1,223 @@
+"""Verifications and watch periods only count for the release that ran, and changes close on that."""
+
+import copy
+from datetime import timedelta
+
+import pytest
+
+from lockflight.ports.errors import UnreachableError
+from tests.fakes import FakeHelm
+from tests.workflow.measured import ERRORS, WATCH, MeasuredWorld, verified
+from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE
+
+APP = "payments-app"
+STANDARD_SUCCESS = "the standard change succeeded"
+
+
+@pytest.fixture
+def world():
+    return MeasuredWorld()
+
+
+async def helm_rollback(world, environment="integration", revision=1):
+    await FakeHelm.rollback(world.helm, world.target(environment), APP, revision, timedelta(minutes=1))
+
+
+async def there_and_back(world):
+    await helm_rollback(world)
+    await world.minutes(1)
+    await helm_rollback(world, revision=2)
+
+
+def with_kubectl(world, edit):
+    def mutate(obj):
+        edited = copy.deepcopy(dict(obj))
+        edit(edited["spec"])
+        return edited
+
+    world.helm.mutate = mutate
+
+
+async def rollout_undo(world):
+    with_kubectl(world, lambda spec: spec["template"]["spec"]["containers"][0].update(image="registry.example/old:1"))
+    world.helm.on_rollback = lambda: setattr(world.helm, "mutate", lambda obj: obj)
+
+
+async def scale(world):
+    with_kubectl(world, lambda spec: spec.update(replicas=5))
+
+
+async def apply_again(world):
+    await helm_rollback(world, revision=2)
+
+
+async def uninstall(world):
+    await world.uninstalled_by_hand()
+
+
+@pytest.mark.parametrize(
+    ("by_hand", "cause"),
+    [
+        (helm_rollback, "revision 3 of Helm release payments-app was not created by Lockflight"),
+        (there_and_back, "revision 3 of Helm release payments-app was not created by Lockflight"),
+        (rollout_undo, "registry.example/old:1"),
+        (uninstall, "revision 2 of Helm release payments-app no longer runs"),
+    ],
+)
+async def test_a_release_that_is_replaced_while_it_is_measured_is_not_verified(world, by_hand, cause):
+    promotion = await world.upgrade("integration", verified(count=5))
+    await world.minutes(1)
+    await by_hand(world)
+    await world.minutes(5)
+
+    status = await world.status("Promotion", promotion)
+    assert (status["phase"] in ("Failed", "RolledBack"), status.get("verifiedAt")) == (True, None)
+    assert cause in await world.succeeded_message(promotion)
+
+
+@pytest.mark.parametrize("by_hand", [scale, apply_again])
+async def test_a_change_by_hand_that_leaves_the_release_in_place_fails_nothing(world, by_hand):
+    promotion = await world.upgrade("integration", verified())
+    await world.minutes(1)
+    await by_hand(world)
+    await world.minutes(3)
+    assert await world.phase(promotion) == "Succeeded"
+
+
+async def test_a_release_that_is_replaced_while_its_tests_run_is_not_verified(world):
+    world.helm.on_test = lambda: world.helm.upgrade_by_hand("payments-integration", APP, image="registry.example/b:1")
+    promotion = await world.upgrade("integration", {"exit": SMOKE})
+    assert await world.phase(promotion) == "Failed"
+    assert "it is not verified, because somebody has replaced the release" in await world.succeeded_message(promotion)
+
+
+async def test_a_release_that_is_replaced_while_others_test_it_is_not_verified(world):
+    pen_test = {"name": "pen-test", "external": {"role": "qa", "timeout": "24h"}}
+    promotion = await world.upgrade("integration", {"exit": {"verification": [pen_test]}})
+    assert await world.phase(promotion) == "AwaitingVerification"
+    await helm_rollback(world)
+    raw = await world.raw("Promotion", promotion)
+    result = {"verification": "pen-test", "role": "qa", "result": "Passed", "by": "quinn"}
+    await world._append(raw, "attestations", result | {"planDigest": raw["status"]["plan"]["digest"]})
+    await world.minutes(1)
+    assert await world.phase(promotion) == "Failed"
+    assert "somebody has replaced the release" in await world.succeeded_message(promotion)
+
+
+# Watch periods
+
+
+async def test_a_watch_period_has_no_result_if_the_release_was_replaced_by_hand(world):
+    promotion = await world.upgrade("integration", WATCH)
+    await helm_rollback(world)
+    await world.advance(minutes=31)
+    watch = await world.watched(promotion)
+    assert (watch["state"], "somebody has replaced the release" in watch["message"]) == ("Inconclusive", True)
+
+
+async def test_a_watch_period_waits_for_its_cluster_before_it_passes(world):
+    promotion = await world.upgrade("integration", WATCH)
+
+    def unreachable(_):
+        raise UnreachableError("connection refused")
+
+    reach, world.helm.reach = world.helm.reach, unreachable
+    await world.advance(minutes=31)
+    assert (await world.watched(promotion))["state"] == "Running"
+    world.helm.reach = reach
+    await world.minutes(1)
+    assert (await world.watched(promotion))["state"] == "Passed"
+
+
+async def interrupted(world, **rules):
+    """1.1.0 is watched, and after ten minutes 1.2.0 is being measured in its place."""
+    watch = {"duration": "30m", "metrics": [ERRORS | {"query": "errors", "initialDelay": "2m"}]}
+    watched = await world.upgrade("integration", {"watch": watch})
+    await world.advance(minutes=10)
+    await world.environment("integration", INTEGRATION | {"watch": watch} | verified(count=10) | rules)
+    later = await world.deploy("1.2.0")
+    await world.minutes(5)
+    assert (await world.watched(watched))["message"].startswith(f"paused until promotion {later}")
+    return watched, later
+
+
+async def test_a_watch_period_skips_what_a_failed_promotion_caused_and_makes_up_for_the_time(world):
+    watched, later = await interrupted(world)
+    world.prometheus.report(0.9)
+    await world.minutes(1)
+    assert await world.phase(later) == "RolledBack"
+    # The pods of 1.1.0 warm up again.
+    await world.minutes(2)
+    world.prometheus.report(0)
+
+    await world.advance(minutes=19)
+    assert (await world.watched(watched))["state"] == "Running"
+    await world.minutes(1)
+    watch = await world.watched(watched)
+    assert (watch["state"], watch["analyses"][0]["message"][:8]) == ("Passed", "28 of 28")
+
+
+async def test_an_unhealthy_release_is_rolled_back_although_a_promotion_was_aborted_in_between(world):
+    watched, later = await interrupted(world)
+    await world.edit("Promotion", later, abort=True)
+    await world.minutes(1)
+    assert await world.running("integration") == {"app": "1.1.0"}
+    world.prometheus.report(0.9)
+    await world.minutes(4)
+    assert ((await world.watched(watched))["state"], await world.running("integration")) == ("Failed", {"app": "1.0.0"})
+
+
+async def test_a_watch_period_ends_when_the_next_release_is_verified(world):
+    watched, _ = await interrupted(world)
+    await world.minutes(6)
+    assert (await world.watched(watched))["state"] == "Canceled"
+
+
+async def test_a_watch_period_has_no_result_if_the_next_release_fails_and_stays(world):
+    watched, _ = await interrupted(world, onFailure="Hold")
+    world.prometheus.report(0.9)
+    await world.minutes(2)
+    assert (await world.watched(watched))["state"] == "Inconclusive"
+
+
+# Closing a change
+
+
+async def standard_change(world, **rules):
+    """1.0.1 runs in production under the standard change ``patch``."""
+    control = PRODUCTION["changeControl"] | {"standard": {"catalog": [{"role": "cab"}]}}
+    await world.environment("production", PRODUCTION | {"changeControl": control} | rules)
+    pattern = {"applications": ["payments"], "environments": ["production"], "mayChange": ["/greeting"]}
+    entry = {"title": "Patch", "securityImpact": "none", "validUntil": "2099-12-31"}
+    await world.create(
+        "StandardChange", "patches", entry | {"pattern": pattern | {"kinds": ["Deployment"], "maxRisk": "Medium"}}
+    )
+    await world.deploy("1.0.0", "production")
+    await world.advance(hours=3)
+    raw = await world.raw("StandardChange", "patches")
+    approval = {"role": "cab", "decision": "Approved", "by": "alice", "planDigest": raw["status"]["planDigest"]}
+    await world._append(raw, "approvals", approval)
+    release = await world.release("1.0.1")
+    await world.change("patch", release, "HelmRollback", type="Standard", standardChangeRef={"name": "patches"})
+    promotion = await world.promote(release, "production")
+    await world.minutes(1)
+    assert await world.phase(promotion) == "Succeeded", await world.succeeded_message(promotion)
+    return promotion
+
+
+async def closing_message(world):
+    return (await world.condition("ChangeRequest", "patch", "Approved"))["message"]
+
+
+@pytest.mark.parametrize("errors", [0, 0.9])
+async def test_a_release_that_runs_again_after_a_failed_promotion_is_still_watched(world, errors):
+    await standard_change(world, **WATCH)
+    world.helm.fail(APP)
+    assert await world.phase(await world.deploy("1.0.2", "production")) == "RolledBack"
+    world.prometheus.report(errors)
+    await world.minutes(5)
+    await world.advance(days=2)
+
+    assert await world.running("production") == {"app": "1.0.0" if errors else "1.0.1"}
+    expected = "backed out after a failed watch period" if errors else STANDARD_SUCCESS
+    assert (await closing_message(world)).startswith(expected)
