@@ -1,15 +1,37 @@
 """Whether a promotion is an emergency in its environment, and so waits for less than others."""
 
+from collections.abc import Iterable
+
+from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
+from lockflight.api.promotion import Action, Outcome, Promotion
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.internal_errors import internal_error_of
+
+_OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 
 
 def is_emergency(change: ChangeRequest) -> bool:
     """Return whether this is an emergency change, as opposed to the record of an unauthorized change."""
     return change.spec.type is ChangeType.EMERGENCY and change.spec.unauthorized is None
+
+
+def goes_ahead_of_verification(promotion: Promotion, changes: Iterable[ChangeRequest]) -> bool:
+    """Return whether a waiting promotion ends the canary, the tests, or the measurements of what it replaces.
+
+    A rollback or an approved emergency does, once its status shows nothing else in its way. ``changes`` are its own.
+    """
+    gates = promotion.status.gates
+    # A ticket is only read again when nothing else is missing.
+    obstacles = {gate.reason for gate in gates if gate.outcome not in _OPEN} - {reasons.TICKET_READING_DUE}
+    if obstacles != {reasons.TARGET_BUSY} or promotion.spec.abort or internal_error_of(promotion):
+        return False
+    # Where no change is required, nobody has approved the emergency that names the release.
+    is_approved = any(gate.name == reasons.CHANGE_CONTROL and gate.outcome is Outcome.PASSED for gate in gates)
+    return promotion.spec.action is Action.ROLLBACK or (is_approved and any(map(is_emergency, changes)))
 
 
 def may_skip_metrics(rule: EmergencyTerms) -> bool:

@@ -12,7 +12,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.api.common import find, format_duration, parse_duration
 from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
-from lockflight.api.promotion import Action, Outcome, Phase, Promotion, PromotionStatus, VerificationStatus
+from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, VerificationStatus
 from lockflight.policy.analysis.measuring import (
     describe_analysis,
     due_at,
@@ -27,8 +27,8 @@ from lockflight.policy.analysis.measuring import (
 from lockflight.policy.analysis.reach import LONG_RANGE, has_long_range
 from lockflight.policy.analysis.rules import metric_verifications
 from lockflight.policy.analysis.subjects import measured_namespace, subjects
-from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.override import aborting_freeze
+from lockflight.policy.environments.urgency import goes_ahead_of_verification
 from lockflight.policy.environments.waves import describe_waves, end_waves
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.verdicts import format_utc
@@ -47,7 +47,6 @@ RECHECK_INTERVAL: Final = timedelta(minutes=1)
 """How long a freeze that begins, or a timeout, may go unnoticed."""
 EMERGENCY_PATIENCE: Final = timedelta(minutes=2)
 """How long an emergency waits for a value before it continues without one."""
-_OPEN: Final = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 
 
 def has_analyses(status: PromotionStatus) -> bool:
@@ -188,19 +187,8 @@ async def _is_aborted_by_freeze(deps: Deps, promotion: Promotion) -> bool:
 
 def _urgent_promotion(deps: Deps, promotion: Promotion) -> Promotion | None:
     """A rollback or an approved emergency that waits for nothing but the end of this promotion."""
-    for peer in deps.store.others_into_target(promotion).open:
-        closed = [gate.reason for gate in peer.status.gates if gate.outcome not in _OPEN]
-        if closed != [reasons.TARGET_BUSY] or peer.spec.abort:
-            continue
-        # Where no change is required, nobody has approved the emergency that names the release.
-        is_approved = any(
-            gate.name == reasons.CHANGE_CONTROL and gate.outcome is Outcome.PASSED for gate in peer.status.gates
-        )
-        if peer.spec.action is Action.ROLLBACK or (
-            is_approved and any(map(is_emergency, candidate_changes(deps, peer)))
-        ):
-            return peer
-    return None
+    peers = deps.store.others_into_target(promotion).open
+    return next((peer for peer in peers if goes_ahead_of_verification(peer, candidate_changes(deps, peer))), None)
 
 
 async def _leave_deployed(

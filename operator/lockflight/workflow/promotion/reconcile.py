@@ -40,7 +40,6 @@ from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import (
     Action,
     Execution,
-    Outcome,
     Phase,
     Promotion,
 )
@@ -55,6 +54,7 @@ from lockflight.policy.changes.tickets import with_reading_requested
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.environments.targets import promoted_application
+from lockflight.policy.environments.urgency import goes_ahead_of_verification
 from lockflight.policy.environments.waves import begin_wave, describe_waves
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.ticket import needs_reading
@@ -71,7 +71,7 @@ from lockflight.workflow.change import reconcile as changes
 from lockflight.workflow.gather import gatherer, rule_objects
 from lockflight.workflow.gather.coverage import covered_by_sign_offs
 from lockflight.workflow.gather.gatherer import Gathered
-from lockflight.workflow.gather.snapshot import expected_snapshot, remember_snapshot
+from lockflight.workflow.gather.snapshot import candidate_changes, expected_snapshot, remember_snapshot
 from lockflight.workflow.helm.run import waits_for_deployer
 from lockflight.workflow.promotion import external, metrics
 from lockflight.workflow.promotion.execute import Stage, execute, stage_of
@@ -252,31 +252,26 @@ async def _keep_waiting(
         waits_for=truncate(decision.message, 512),
     )
     # Guarded, so that a former leader cannot overwrite what its successor already executes.
-    await write_status(deps, promotion, status, guarded=True)
+    written = await write_status(deps, promotion, status, guarded=True)
     if before is None or before.reason != decision.reason:
         deps.events.emit(promotion, Severity.NORMAL, decision.reason, decision.message)
     await _request_reading(deps, snapshot, verdicts)
-    reminders = (await report_blocked_rollback(deps, snapshot, decision), _ask_to_give_way(deps, snapshot, verdicts))
+    reminders = (await report_blocked_rollback(deps, snapshot, decision), _ask_to_give_way(deps, written))
     return min(filter(None, (decision.retry_at, *reminders)), default=None)
 
 
-def _ask_to_give_way(deps: Deps, snapshot: Snapshot, verdicts: tuple[NamedVerdict, ...]) -> datetime | None:
+def _ask_to_give_way(deps: Deps, promotion: Promotion) -> datetime | None:
     """A rollback or an approved emergency ends the tests or the canary of what it replaces. Returns when to ask again.
 
     A promotion that is measured notices it by itself.
     """
-    # A ticket is only read again when nothing else is missing.
-    closed = {each.verdict.reason for each in verdicts if not each.verdict.open} - {reasons.TICKET_READING_DUE}
-    is_approved = any(v.gate == reasons.CHANGE_CONTROL and v.verdict.outcome is Outcome.PASSED for v in verdicts)
-    is_approved_emergency = is_approved and snapshot.change is not None and is_emergency(snapshot.change)
-    is_urgent = is_approved_emergency or snapshot.promotion.spec.action is Action.ROLLBACK
-    if not is_urgent or closed != {reasons.TARGET_BUSY}:
+    if not goes_ahead_of_verification(promotion, candidate_changes(deps, promotion)):
         return None
-    for peer in deps.store.others_into_target(snapshot.promotion).open:
+    for peer in deps.store.others_into_target(promotion).open:
         running = deps.executions.get(peer.metadata.uid)
         is_checked = stage_of(peer.status) in (Stage.FOLLOWING_CANARIES, Stage.TESTING)
         if running is not None and is_checked and peer.spec.action is Action.DEPLOY and not running.aborted.is_set():
-            running.gives_way_to = snapshot.promotion.metadata.name
+            running.gives_way_to = promotion.metadata.name
             interrupt(deps, peer)
     return deps.clock.now() + deps.options.plan_retry
 
