@@ -25,6 +25,7 @@ from lockflight.policy.analysis.measuring import describe_analysis
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.artifacts.listing import artifacts_of_start
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
+from lockflight.policy.audit.deliveries import course_facts, origin_facts
 from lockflight.policy.changes.authorization import counted_approvals
 from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.bulk import change_name_in_stack
@@ -102,6 +103,7 @@ def _release_facts(release: Release, snapshot: Snapshot) -> dict[str, Any]:
     return {
         "application": release.spec.application,
         "version": release.spec.version,
+        "origin": origin_facts(release),
         "reversible": not (release.spec.irreversible() or snapshot.promotion.status.irreversible),
         "evidence": _dumped(release.spec.evidence or ()),
         "attested": _dumped(release.status.evidence),
@@ -163,6 +165,7 @@ def _finished_entry(promotion: Promotion, phase: Phase) -> AuditEntry:
         "canaries": _dumped(status.canaries or ()),
         "attestations": _dumped(status.attestations),
         "history": _dumped(status.history),
+        "course": course_facts(promotion),
         "leftChanges": has_left_changes(promotion) if status.execution else None,
         "uncountedSignOffs": [each.index for each in status.uncounted_sign_offs or ()],
         # Otherwise, they are in the Verified record.

@@ -10,6 +10,7 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.policy.artifacts.facts import document_path
 from lockflight.policy.audit.archive import RECORDS_FOLDER, ArchiveLink, LegalHold, stack_folder, stack_of_path
 from lockflight.policy.audit.chain import AuditEntry, Head, SealedRule
+from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.ports.errors import TamperedError
@@ -125,6 +126,10 @@ class Audit(Protocol):
 
     async def release_records(self, stack: str) -> ReleaseRecords:
         """What the chain says about the stack's releases, from memory. Raises PortError."""
+        ...
+
+    async def deliveries(self, stack: str) -> DeliveryRecords:
+        """What the chain says about the stack's deliveries to production, from memory. Raises PortError."""
         ...
 
 

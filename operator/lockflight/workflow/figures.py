@@ -167,9 +167,11 @@ class Figures:
                 production.setdefault(environment.metadata.namespace, []).append(environment.metadata.name)
         for stack, names in production.items():
             await asyncio.sleep(0)
-            releases = {release.metadata.name: release for release in store.list(Release, stack)}
-            changes = {change.metadata.name: change for change in store.list(ChangeRequest, stack)}
-            for row in recent_figures(tuple(store.list(Promotion, stack)), releases, changes, names, now):
+            recorded = await self.deps.audit.deliveries(stack)
+            history = recorded.history(
+                store.list(Promotion, stack), store.list(Release, stack), store.list(ChangeRequest, stack)
+            )
+            for row in recent_figures(history.promotions, history.releases, history.changes, names, now):
                 figures, labels = row.figures, {"stack": stack, "environment": row.environment, "window": row.window}
                 rows["deployments"].append((figures.deployments, labels))
                 _add(rows["change_failure_ratio"], figures.failure_ratio, labels)

@@ -51,6 +51,7 @@ from lockflight.policy.audit.chain import (
     rule_changed,
     rule_deleted,
 )
+from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.audit.release_records import ReleaseRecords
 from lockflight.policy.record_comparison import FirstDeployments, count_findings
 from lockflight.policy.records import (
@@ -95,6 +96,7 @@ class _Chain:
     rules: dict[tuple[str, str, str], SealedRule] = field(default_factory=dict)
     """The last record of each rule object, by kind, namespace and name."""
     releases: ReleaseRecords = field(default_factory=ReleaseRecords)
+    deliveries: DeliveryRecords = field(default_factory=lambda: DeliveryRecords(only_production=True))
 
     def add(self, spec: AuditRecordSpec) -> None:
         """Add a record without checking it; ``lockflight audit verify`` does that."""
@@ -116,6 +118,7 @@ class _Chain:
             self.unread = frozenset(str(each["namespace"]) for each in spec.facts.get("notCompared") or ())
             self.compared_up_to = spec.sequence if covered == spec.sequence - 1 else covered
         self.first_deployments.add(spec)
+        self.deliveries.add(spec)
         self.releases.add(spec)
         hold = legal_hold_of(spec)
         if hold is not None and hold.sequence > self.hold.sequence:
@@ -251,6 +254,10 @@ class AuditTrail:
     async def release_records(self, stack: str) -> ReleaseRecords:
         """What the chain says about the stack's releases, from memory. Raises PortError."""
         return (await self._chain(stack)).releases
+
+    async def deliveries(self, stack: str) -> DeliveryRecords:
+        """What the chain says about the stack's deliveries to production, from memory. Raises PortError."""
+        return (await self._chain(stack)).deliveries
 
     async def _write(self, stack: str, chain: _Chain, entry: AuditEntry) -> None:
         while not entry.is_among(chain.sealed):
