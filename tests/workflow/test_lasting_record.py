@@ -31,6 +31,8 @@ async def _prune(world: FakeWorld, release: str) -> dict:
 
 
 async def _roll_back(world: FakeWorld, release: str) -> str:
+    # Helm keeps ten revisions, its fake all of them.
+    del world.helm._kept["payments-integration", "payments-app"][:-10]
     promotion = await world.promote(release, "integration", name="back", action="Rollback")
     await world.advance(minutes=1)
     return promotion
@@ -74,6 +76,22 @@ async def test_a_rollback_returns_to_a_pruned_release_that_was_created_again(fak
 
     assert await fake.phase(await _roll_back(fake, first)) == "Succeeded"
     assert await fake.running("integration") == {"app": "1.0.0"}
+
+
+async def test_a_release_that_was_created_again_stays_behind_an_irreversible_one(fake, monkeypatch):
+    monkeypatch.setattr("lockflight.policy.audit.release_records.MAX_PROMOTIONS", 4)
+    await fake.environment("integration", INTEGRATION)
+    first, _ = await _deploy(fake, "1.0.0"), await _deploy(fake, "1.1.0", irreversible=["app"])
+    await _deploy(fake, "1.2.0")
+    await fake.create("Release", first, await _prune(fake, first))
+    # Neither the record nor Helm's history reaches back that far any more.
+    for number in range(11):
+        await _deploy(fake, f"1.3.{number}")
+
+    back = await _roll_back(fake, first)
+
+    assert await fake.running("integration") == {"app": "1.3.10"}
+    assert await fake.gate(back, "RollbackPlan") == "Irreversible"
 
 
 async def test_a_release_that_was_created_again_has_passed_nothing_and_vouches_for_no_other_version(fake):

@@ -175,6 +175,9 @@ class TargetHistory:
         if not times:
             # These only say when it began.
             times = [each.started_at for each in self._on_record(digest) if each.verified_at]
+            # Whatever permits a rollback has to date it, too. The record drops old promotions, but a release does not.
+            alike = (each for each in self.releases.values() if short_digest(each.status.digest or "") == digest)
+            times += [passage.deployed_at for each in alike for passage in self.verified_passages(each)]
         times += [
             status.deployed_at
             for status in (each.status for each in self.promotions)
