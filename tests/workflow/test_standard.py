@@ -308,3 +308,56 @@ async def test_a_chart_cannot_put_another_script_into_a_secret_when_it_is_applie
     assert await fake.phase(promotion) == "RolledBack"
     assert "Secret startup differs from the plan in data.run.sh" in await fake.succeeded_message(promotion)
     assert await fake.running("production") == {"app": "1.0.1"}
+
+
+async def test_a_release_that_is_rolled_back_goes_to_no_other_environment_of_its_standard_change(fake):
+    both = ["production", "overseas"]
+    control = CONTROLLED["changeControl"]
+    lenient = control | {"standard": control["standard"] | {"suspendAfterFailures": 2}}
+    await fake.environment("overseas", CONTROLLED | {"changeControl": lenient})
+    await stack(fake, pattern=PATTERN | {"environments": both})
+    await fake.change("chg-2", "payments-1.0.0", environments=["overseas"])
+    await fake.promote("payments-1.0.0", "overseas")
+    await fake.settle()
+    await fake.approve("chg-2")
+    release = await fake.release("1.0.1")
+    await fake.change(
+        "std", release, "HelmRollback", type="Standard", standardChangeRef={"name": "patch"}, environments=both
+    )
+    await fake.advance(minutes=1)
+    await fake.promote(release, "production")
+    await fake.advance(minutes=1)
+    await fake.promote("payments-1.0.0", "production", name="back", action="Rollback", changeRequestRef={"name": "std"})
+    await fake.advance(minutes=1)
+    assert await fake.phase("back") == "Succeeded"
+
+    promotion = await fake.promote(release, "overseas")
+    await fake.advance(minutes=1)
+
+    assert await fake.running("overseas") == {"app": "1.0.0"}
+    assert await fake.gate(promotion, "StandardPattern") == "PatternExceeded"
+
+
+async def test_a_release_that_was_aborted_in_production_needs_people_but_no_second_approval(fake):
+    await stack(fake)
+    release = await fake.release("1.0.1")
+    await fake.change("first", release, "HelmRollback")
+    await fake.change("spare", release, "HelmRollback")
+    await fake.promote(release, "production", name="aborted", changeRequestRef={"name": "first"})
+    await fake.advance(minutes=1)
+    await fake.approve("first")
+    await fake.approve("spare")
+    await fake.until_hanging()
+    await fake.edit("Promotion", "aborted", abort=True)
+    await fake.watch()
+    await fake.task
+    await fake.advance(minutes=1)
+    assert await fake.phase("aborted") == "Aborted"
+
+    await fake.change("std", release, "HelmRollback", type="Standard", standardChangeRef={"name": "patch"})
+    promotion = await fake.promote(release, "production", changeRequestRef={"name": "std"})
+    await fake.advance(minutes=1)
+
+    assert await fake.running("production") == {"app": "1.0.0"}
+    assert await fake.gate(promotion, "StandardPattern") == "PatternExceeded"
+    assert (await fake.status("ChangeRequest", "spare"))["phase"] == "Scheduled"

@@ -26,7 +26,8 @@ from lockflight.policy.terms.plan import short_digest
 _FAILURES: Final = (EventType.FAILED, EventType.BACKED_OUT)
 """Of a deployment. Its change allows another attempt."""
 _IN_PROMOTIONS: Final = (*_FAILURES, EventType.UNHEALTHY, EventType.SIGN_OFF_REJECTED)
-_PAUSES: Final = (EventType.HELD, EventType.CONDITION)
+_IN_PRODUCTION: Final = (*_IN_PROMOTIONS, EventType.ABORTED)
+_PAUSES: Final = (EventType.HELD, EventType.CONDITION, EventType.ABORTED)
 """These say "not yet", so they void no approval."""
 _DESCRIPTIONS: Final = {
     EventType.REJECTED: "that was rejected in change {change}",
@@ -36,6 +37,7 @@ _DESCRIPTIONS: Final = {
     EventType.UNHEALTHY: "that failed its watch period in {environment}",
     EventType.FAILED: "that failed in {environment}",
     EventType.BACKED_OUT: "that failed in {environment}",
+    EventType.ABORTED: "whose deployment was aborted in {environment}",
     EventType.ROLLED_BACK: "that was rolled back in {environment}",
 }
 
@@ -78,10 +80,12 @@ def events_in_objects(
             yield adverse(change, event, index).with_fields(lifted=is_lifted)
     for promotion in promotions:
         is_deployment = promotion.spec.action is Action.DEPLOY and promotion.status.release_digest == digest
-        if is_deployment and tiers.get(promotion.spec.environment_ref.name) is not Tier.LOCAL:
+        tier = tiers.get(promotion.spec.environment_ref.name)
+        if is_deployment and tier is not Tier.LOCAL:
+            kinds = _IN_PRODUCTION if tier is Tier.PRODUCTION else _IN_PROMOTIONS
             # Of several rejections, the first.
             events = {each.type: each for each in reversed([*promotion_events(promotion, release)])}
-            yield from (adverse(promotion, event) for kind, event in events.items() if kind in _IN_PROMOTIONS)
+            yield from (adverse(promotion, event) for kind, event in events.items() if kind in kinds)
     for fate in setbacks:
         is_same_content = fate.promotion is None or fate.promotion.status.release_digest == digest
         is_rollback = fate.state is State.ROLLED_BACK and tiers.get(fate.environment) is not Tier.LOCAL
@@ -166,7 +170,8 @@ def standard_objection(
         kind = each.event.type
         # Test environments are there for failures, and for rehearsing a rollback.
         is_routine = kind in (*_FAILURES, EventType.ROLLED_BACK) and not _concerns(each, [environment])
-        is_left_to_change = change is not None and _is_own(each, change) and kind is not EventType.SIGN_OFF_REJECTED
+        # It has no approvals that an event could void.
+        is_left_to_change = change is not None and _is_own(each, change) and not _voids(each, change)
         if not (is_routine or is_left_to_change or was_deployed_since(release, environment, each.at)):
             return f"a release {_DESCRIPTIONS[kind].format(change=each.event.change, environment=each.environments[0])}"
     return ""
