@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
-from lockflight.policy.audit.release_records import MAX_PROMOTIONS
+from lockflight.policy.audit.release_records import MAX_PROMOTIONS, ReleaseRecords
 from tests.workflow.hubs import Hub, backed_up_hub
 from tests.workflow.world import INTEGRATION, PRODUCTION, FakeWorld
 
@@ -184,6 +184,35 @@ async def test_an_upgrade_voids_only_approvals_from_before_the_event(fake, monke
     await fake.advance(minutes=1)
 
     assert await _is_approved(fake) == is_rejected_first
+
+
+async def test_an_upgrade_dates_the_hold_of_a_canceled_change_by_its_end(fake, monkeypatch):
+    with monkeypatch.context() as as_in_0_2_0:
+        as_in_0_2_0.setattr("lockflight.workflow.audit.release_record.adverse_entries", lambda *_: [])
+        await _approved(fake)
+        await fake.edit("ChangeRequest", "chg", hold={"reason": "later"}, cancel={"reason": "never"})
+        await fake.settle()
+    canceled_at = fake.clock.now()
+    fake.clock.advance(timedelta(days=30))
+
+    await fake.restart()
+    await fake.settle()
+
+    (event,) = (await fake.process.deps.audit.release_records("payments")).adverse_events("payments").values()
+    assert event.event.type == "Held"
+    assert event.at <= canceled_at
+
+
+async def test_an_upgrade_does_not_raise_the_risk_for_a_failure_that_was_pruned_before(fake):
+    await fake.environment("integration", INTEGRATION)
+    fake.helm.fail("payments-app")
+    await _deploy(fake, "1.0.0")
+    specs = [each.spec for each in fake.records()]
+    as_in_0_2_0 = [each.with_fields(facts={k: v for k, v in each.facts.items() if k != "reversible"}) for each in specs]
+
+    failed = [ReleaseRecords(each).promotions("payments", "integration")[0].failed for each in (specs, as_in_0_2_0)]
+
+    assert failed == [True, False]
 
 
 async def test_a_restore_does_not_bring_back_a_change_without_its_hold():

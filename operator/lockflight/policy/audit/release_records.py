@@ -126,7 +126,9 @@ class ReleaseRecords:
         has_failed_watch = (facts.get("period"), facts.get("state")) == ("Watch", "Failed")
         if is_verified_everywhere or facts.get("phase") == Phase.SUCCEEDED:
             self._update(uid, verified_at=spec.instant, verified_in=spec.sequence)
-        if has_failed_watch or facts.get("phase") in _FAILED:
+        # Version 0.2.0 did not count deleted failures for the risk, and a higher risk would void approvals.
+        is_from_0_2_0 = self._promotions[self._targets[uid]][uid].reversible is None
+        if (has_failed_watch or facts.get("phase") in _FAILED) and not is_from_0_2_0:
             self._update(uid, failed=True)
         if facts.get("leftChanges") is False:
             self._update(uid, left_changes=False)

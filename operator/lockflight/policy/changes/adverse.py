@@ -77,7 +77,7 @@ def events_in_objects(
         if (rejection := _rejection(change)) is not None:
             yield adverse(change, rejection)
         for event, index, is_lifted in _pauses(change):
-            yield adverse(change, event, index).with_fields(lifted=is_lifted)
+            yield adverse(change, event, index).with_fields(lifted=is_lifted, at=_ended_at(change))
     for promotion in promotions:
         is_deployment = promotion.spec.action is Action.DEPLOY and promotion.status.release_digest == digest
         tier = tiers.get(promotion.spec.environment_ref.name)
@@ -98,6 +98,12 @@ def _rejection(change: ChangeRequest) -> HistoryEvent | None:
     if not status.tickets and all(entry.decision != "Rejected" for entry in status.approvals):
         return None
     return next((event for event in decision_events(change) if event.type is EventType.REJECTED), None)
+
+
+def _ended_at(change: ChangeRequest) -> datetime | None:
+    """The latest time at which its hold or condition can have been set, if version 0.2.0 has not recorded that."""
+    has_ended = change.status.phase is not None and change.status.phase.ended
+    return max((each.last_transition_time for each in change.status.conditions if has_ended), default=None)
 
 
 def _pauses(change: ChangeRequest) -> Iterator[tuple[HistoryEvent, int | None, bool]]:
