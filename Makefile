@@ -47,7 +47,7 @@ WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup name-cluster venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup name-cluster venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -113,6 +113,9 @@ screenshots: setup ## Write a screenshot of each web page to dist/screenshots, a
 
 simulate: setup ## Check the invariants in new random histories of the whole engine, for 30 minutes or MINUTES=…
 	@$(RUN) tests.simulation --minutes $(MINUTES) $(ARGS)
+
+mutate: setup ## List the small faults in the gates that no test notices, for example with ARGS='--sample 200'
+	@$(RUN) tests.mutation $(ARGS)
 
 soak: setup ## Inject random faults for 30 minutes, or MINUTES=…
 	@$(RUN) tests.faults.soak $(MINUTES)

@@ -47,6 +47,7 @@ SUITES = (
         for n in range(1, _SHARDS + 1)
     ),
     Suite("simulation", (("simulate",),)),
+    Suite("mutations", (("mutate", "ARGS=--sample=200"),)),
     Suite("upgrade", (("test-upgrade",),), needs=(needs.history,)),
     Suite("demo", (("clean",), ("demo",), ("demo", "TOUR=1")), 60, in_new_clone=True),
     Suite("image", (("test-image",),), 60, (needs.root_on_linux,)),
