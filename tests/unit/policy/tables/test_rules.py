@@ -1,0 +1,102 @@
+"""What the approval of a rule covers, and how the last approved version is kept and compared."""
+
+import json
+
+import pytest
+
+from lockflight.api.identities import Identities
+from lockflight.policy.approvals.decisions import new_rule_approvals
+from lockflight.policy.gates.rules import (
+    RuleChange,
+    baseline_digest,
+    changes_since_approval,
+    field_changes,
+    identities_approved_with,
+    last_approved_spec,
+    rule_digest,
+    rule_statuses,
+    with_metrics_servers,
+)
+from tests.unit.policy.builders import ROOT, approval, calendar, digest, environment, world
+from tests.unit.policy.tables.cases import with_spec, with_status
+
+BASELINE = environment(namespace=ROOT, governance={"approvals": [{"role": "cab"}]}, soak="1h")
+NOBODY, ROBOTS = Identities(), Identities(programs=("robot-*",))
+FIRST_SERVER = with_metrics_servers(BASELINE, ["a"])
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "identities", "needs_approval"),
+    [
+        (BASELINE, BASELINE, ROBOTS, True),
+        (BASELINE, with_status(BASELINE, git_servers=("git",)), NOBODY, True),
+        (BASELINE, FIRST_SERVER, NOBODY, False),
+        (BASELINE, with_metrics_servers(with_metrics_servers(BASELINE, []), ["a"]), NOBODY, False),
+        (FIRST_SERVER, with_metrics_servers(FIRST_SERVER, ["b"]), NOBODY, True),
+        (FIRST_SERVER, with_metrics_servers(FIRST_SERVER, []), NOBODY, True),
+        (with_metrics_servers(FIRST_SERVER, ["b"]), with_metrics_servers(FIRST_SERVER, ["c"]), NOBODY, True),
+    ],
+)
+def test_a_baseline_covers_the_identities_and_all_servers_but_the_first_for_metrics(
+    before, after, identities, needs_approval
+):
+    assert (baseline_digest(before, NOBODY) != baseline_digest(after, identities)) is needs_approval
+
+
+def test_the_digest_of_a_rule_does_not_follow_decisions_on_other_content():
+    current = rule_digest(BASELINE)
+    for entries in (
+        (approval("a", plan_digest=digest("x")),),
+        (approval("a", plan_digest=digest("x")), approval("b", plan_digest=current)),
+    ):
+        assert rule_digest(with_status(BASELINE, approvals=entries)) == current
+    assert len({current, rule_digest(BASELINE, ["uat"]), rule_digest(BASELINE, [])}) == 3
+
+
+def test_identities_are_approved_only_with_the_digest_that_has_them():
+    shown = with_status(BASELINE, identities=ROBOTS)
+    assert identities_approved_with(shown, baseline_digest(shown, ROBOTS)) == ROBOTS
+    for rule in (shown, BASELINE, calendar()):
+        assert identities_approved_with(rule, baseline_digest(shown, NOBODY)) == NOBODY
+
+
+def test_the_last_approved_version_is_kept_as_it_was_written_until_another_is_approved():
+    kept = last_approved_spec(BASELINE, "older", approved=True)
+    assert json.loads(kept).keys() == {"tier", "changeControl", "governance", "soak"}
+    edited = with_status(with_spec(BASELINE, soak="2h"), approved_spec=kept)
+    assert last_approved_spec(edited, kept, approved=False) == kept
+    assert (changes_since_approval(edited), changes_since_approval(BASELINE)) == (
+        (RuleChange("/soak", "1h", "2h"),),
+        None,
+    )
+    assert "timeZone" in json.loads(last_approved_spec(calendar(), None, approved=True))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "changes"),
+    [
+        (["a", "b"], ["b", "c"], [("/x/0", "a", None), ("/x/1", None, "c")]),
+        ([1, 2], [2, 1], [("/x", "[1, 2]", "[2, 1]")]),
+        (None, ["ä"], [("/x", None, '["ä"]')]),
+        (["a"], None, [("/x", '["a"]', None)]),
+    ],
+)
+def test_approvers_of_rules_see_the_entries_of_a_list_that_change(old, new, changes):
+    assert list(field_changes("/x", old, new)) == [RuleChange(*each) for each in changes]
+
+
+@pytest.mark.parametrize(("is_governed", "is_kept"), [(True, True), (True, False), (False, True)])
+def test_a_governed_baseline_is_also_counted_with_the_identities_that_were_last_approved(is_governed, is_kept):
+    status = {
+        "governance": BASELINE.spec.governance if is_governed else None,
+        "approved_spec": "{}" if is_kept else None,
+    }
+    before = [
+        new_rule_approvals(with_status(rule, **status), (), "").approved_persons for rule in (BASELINE, calendar())
+    ]
+    assert (before[0] is not None, before[1]) == (is_governed and is_kept, None)
+
+
+def test_each_of_the_rules_of_a_promotion_is_approved_by_its_own_digest():
+    s = world(environment=environment(governance={"approvals": [{"role": "cab"}]}), calendar=calendar())
+    assert [each.digest for each in rule_statuses(s)] == [rule_digest(s.environment, ["uat"]), rule_digest(s.calendar)]
