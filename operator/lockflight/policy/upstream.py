@@ -145,10 +145,7 @@ def find_passage(s: Snapshot, environment: str) -> Passage | None:
         (
             row
             for row in s.release.status.environments
-            if row.name == environment
-            and row.digest == s.release.status.digest
-            and uid is not None
-            and row.environment_uid == uid
+            if row.name == environment and row.digest == s.release.status.digest and row.environment_uid == uid
         ),
         None,
     )
@@ -394,7 +391,7 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
         deployed_at=status.deployed_at,
         promotion_uid=promotion.metadata.uid,
     )
-    if status.route is not None and (status.route.displaces or status.route.warnings):
+    if status.route is not None:
         base = base.with_fields(
             displaced=status.route.displaces or base.displaced, warnings=status.route.warnings or base.warnings
         )
