@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import rfc8785
 
-from lockflight.api.auditrecord import AuditAction, AuditRecord, record_name
+from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
 from lockflight.insight.population import approvers, decider
 from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import (
@@ -20,6 +20,7 @@ from lockflight.policy.audit.chain import (
     Flaw,
     Head,
     head_of,
+    json_differences,
     verify_records,
 )
 from lockflight.policy.gates.rules import field_changes
@@ -330,7 +331,14 @@ class RuleVersion:
     approvers: tuple[str, ...]
     state: str
     changes: tuple[str, ...]
-    """The differences from the version before."""
+    """The differences from the version that was in force before."""
+    took_effect: datetime | None = None
+    """For an edit that waited for its approval: when it got that."""
+
+    @property
+    def since(self) -> datetime:
+        """From when this version applied."""
+        return self.took_effect or self.record.spec.instant
 
     @property
     def name(self) -> str:
@@ -373,15 +381,28 @@ def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: d
         and r.spec.instant <= instant
     ]
     people = approvers({"approvals": decisions})
+    own = [r.spec for r in records if r.spec.subject.uid == spec.subject.uid]
+    effect = next((each for each in own if each.action is AuditAction.TOOK_EFFECT and each.key == spec.key), None)
     changes = tuple(
         str(change)
-        for row in spec.facts.get("diff") or ()
+        for row in _differences(spec, effect, own)
         for change in field_changes(str(row["path"]), row.get("from"), row.get("to"))
     )
     state = _state(record, decisions, _required(record, records, instant))
     if edits and (latest := edits[-1].get("generation")) not in generations:
         state += f"; version {latest} was not approved"
-    return RuleVersion(record, people, state, changes)
+    return RuleVersion(record, people, state, changes, effect.instant if effect is not None else None)
+
+
+def _differences(
+    version: AuditRecordSpec, effect: AuditRecordSpec | None, own: Sequence[AuditRecordSpec]
+) -> Iterable[Mapping[str, Any]]:
+    """A record has those from the edit before it, which may never have been in force."""
+    for each in own:
+        is_replaced = effect is not None and each.facts.get("generation") == effect.facts.get("replaces")
+        if each.action is AuditAction.RULES_CHANGED and is_replaced:
+            return json_differences(each.facts.get("spec") or {}, version.facts.get("spec") or {})
+    return version.facts.get("diff") or ()
 
 
 def _unapproved_edits(

@@ -582,7 +582,7 @@ def rule_row(version: RuleVersion, zone: tzinfo) -> tuple[str, ...]:
         record.spec.subject.kind,
         f"{record.spec.subject.namespace}/{record.spec.subject.name}",
         str(version.generation or "-"),
-        f"{record.spec.instant.astimezone(zone):%Y-%m-%d %H:%M %Z}",
+        f"{version.since.astimezone(zone):%Y-%m-%d %H:%M %Z}",
         _who(record),
         ", ".join(version.approvers) or "-",
         version.state,
