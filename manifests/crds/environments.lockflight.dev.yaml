@@ -1571,7 +1571,8 @@ spec:
                   testBeforeApproval:
                     description: 'true: in test environments, an enabled route holds as soon as its change is raised,
                       but skips no tier and no freeze. Needed if valuesFrom names a Secret, because then a change can
-                      be approved only after its release was tested.'
+                      be approved only after its release was tested. Absent: only an emergency is tested first, and only
+                      in that case.'
                     type: boolean
                 type: object
               soak:

@@ -158,6 +158,8 @@ class Destination:
     effective: EffectiveEnvironment
     routes: RouteRules
     calendar: ReleaseCalendar | None
+    deployed: frozenset[str] = frozenset()
+    """The digests of the releases that are in place there, even if their verification has failed."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -33,7 +33,9 @@ def wrong_base(s: Snapshot) -> str | None:
         if s.promotion.status.execution is not None:
             # The base was checked before the start. What runs now is already the result of this promotion.
             return None
-    if not any(_runs_in_production(s, each) for each in (base, release)):
+    # A release that failed its verification and stayed is the only base that production accepts.
+    is_in_place = any(base.status.digest in each.deployed for each in s.destinations)
+    if not is_in_place and not any(_runs_in_production(s, each) for each in (base, release)):
         return f"spec.basedOn is {name}, but production does not run it: base the hotfix on what runs there"
     return None
 

@@ -430,11 +430,14 @@ def _before_approval(request: _Request, refusal: RouteRequest, *, needs_train: b
     destination = request.destination
     if destination is None or _is_production(request.s) or _has_rejection(request.change):
         return refusal
-    if destination.routes.test_before_approval:
+    uses_secrets = any(each.kind == "Secret" for each in destination.effective.spec.values_from)
+    needs_test_first = uses_secrets and request.change.status.plan_digest is None
+    # During an incident, there is no time to have an edit of the rules approved.
+    setting, by_default = destination.routes.test_before_approval, request.kind is RouteKind.EMERGENCY
+    if setting or (setting is None and by_default and needs_test_first):
         route = request.permitted(f"change {request.name} is not approved yet, but may be tested first")
         return replace(route, needs_train=needs_train, request=refusal)
-    uses_secrets = any(each.kind == "Secret" for each in destination.effective.spec.values_from)
-    if uses_secrets and request.change.status.plan_digest is None:
+    if needs_test_first:
         return request.refused(
             f"{destination.effective.name} takes values from a Secret, so change {request.name} can be approved only "
             "after the tests: the platform team sets spec.routes.testBeforeApproval, in its baseline if it has one "

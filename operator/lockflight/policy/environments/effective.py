@@ -240,7 +240,7 @@ def _merge_routes(own: RouteRules | None, base: RouteRules | None) -> RouteRules
     return RouteRules(
         enabled=tuple(kind for kind in base.enabled if kind in own.enabled or not own.enabled),
         replacement_approvals=merge_role_counts([needs, own.replacement_approvals or ()]) if needs else None,
-        test_before_approval=base.test_before_approval and own.test_before_approval is not False,
+        test_before_approval=False if own.test_before_approval is False else base.test_before_approval,
     )
 
 

@@ -82,7 +82,8 @@ def promotion_ahead(s: Snapshot, *, urgent: bool = False, overtakes: bool = Fals
 
     Only promotions that wait for nothing but time count. Otherwise a newer version could run first and turn an older,
     approved one into a downgrade. An ``urgent`` one does not wait while another pauses between two clusters. A
-    rollback, and one that ``overtakes``, does not wait for one that the calendar holds, either.
+    rollback, and one that ``overtakes``, does not wait for one that the calendar holds, either. The latter also passes
+    those that are queued themselves, or it would wait for whatever they wait for.
     """
     own_place, is_rollback = _queue_order(s, s.promotion), s.promotion.spec.action is Action.ROLLBACK
     earlier = [
@@ -92,6 +93,7 @@ def promotion_ahead(s: Snapshot, *, urgent: bool = False, overtakes: bool = Fals
         and _queue_order(s, p) < own_place
         and not (urgent and _waits_for_next_cluster(p))
         and not ((is_rollback or overtakes) and _waits_for_calendar(p))
+        and not (overtakes and _is_queued(p))
     ]
     return min(earlier, key=lambda p: _queue_order(s, p), default=None)
 
@@ -100,6 +102,10 @@ def _waits_for_next_cluster(promotion: Promotion) -> bool:
     """Whether some clusters have its release, even if an earlier promotion brought it there."""
     pauses = any(gate.reason in (reasons.PAUSE_BETWEEN_CLUSTERS, reasons.MEASURING) for gate in promotion.status.gates)
     return pauses or is_between_clusters(promotion)
+
+
+def _is_queued(promotion: Promotion) -> bool:
+    return any(gate.reason == reasons.QUEUED_BEHIND_PROMOTION for gate in promotion.status.gates)
 
 
 def _waits_for_calendar(promotion: Promotion) -> bool:

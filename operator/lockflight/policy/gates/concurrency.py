@@ -5,6 +5,7 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState
+from lockflight.api.common import Tier
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.routes import RouteKind
 from lockflight.policy.analysis.watch import cause_of_rollback, is_watching
@@ -82,8 +83,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
 def _queued(s: Snapshot, now: datetime) -> Verdict | None:
     """Return a verdict if another promotion goes first."""
     route = route_of(s, now)
-    is_fix = route.kind in (RouteKind.EMERGENCY, RouteKind.HOTFIX) and s.enables(route.kind)
-    if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=is_fix)) is not None:
+    if (earlier := promotion_ahead(s, urgent=_is_urgent(s, route), overtakes=_overtakes(s, route))) is not None:
         cause = f"it is scheduled earlier or is older: wait, or lockflight -n {s.stack} abort {earlier.metadata.name}"
     elif (earlier := protected_test(s, route, now)) is not None:
         # Aborting it would cost the candidate its test, often for a release that could not enter anyway.
@@ -127,6 +127,13 @@ def _pause(inputs: GateInput, now: datetime) -> Verdict | None:
     if watch is not None and is_watching(watch) and not s.assumes_healthy_soak:
         return waiting(reasons.MEASURING, f"{follows} when the last measurements there are known: {advice}")
     return None
+
+
+def _overtakes(s: Snapshot, route: Route) -> bool:
+    """Whether its route lets it pass those that cannot start now. Where it may displace them, it need not wait."""
+    is_for_tests = s.effective is not None and s.effective.spec.tier is not Tier.PRODUCTION
+    is_pressing = route.kind in (RouteKind.EMERGENCY, RouteKind.HOTFIX, RouteKind.ROLLBACK)
+    return s.enables(route.kind) and (is_pressing or (is_for_tests and route.may_displace))
 
 
 def _is_urgent(s: Snapshot, route: Route) -> bool:

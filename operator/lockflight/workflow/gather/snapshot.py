@@ -347,7 +347,8 @@ def _destinations(context: ReadContext, objects: Objects, start: EffectiveEnviro
             leads_there = start.name in _upstream_environments(context, objects, effective, all_upstream=True)
         if leads_there:
             calendar = calendar_of(context, environment.metadata.namespace, effective)
-            yield Destination(effective=effective, routes=effective.spec.routes, calendar=calendar)
+            deployed = frozenset(each.digest for each in environment.status.targets)
+            yield Destination(effective=effective, routes=effective.spec.routes, calendar=calendar, deployed=deployed)
 
 
 def _upstream_environments(
