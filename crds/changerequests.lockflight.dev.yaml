@@ -2798,6 +2798,9 @@ spec:
                     rejected:
                       description: True if the sign-off of the deployment was rejected.
                       type: boolean
+                    replacedByHand:
+                      description: True while drift shows that somebody has replaced the release without a promotion.
+                      type: boolean
                     rollback:
                       description: True if the promotion is a rollback.
                       type: boolean
@@ -2814,7 +2817,7 @@ spec:
                       description: True if the release failed its watch period.
                       type: boolean
                     unwatched:
-                      description: True if values were missing in the watch period.
+                      description: True if the watch period has no result.
                       type: boolean
                   required:
                   - environment

@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 
 from lockflight.ports.errors import UnreachableError
+from lockflight.workflow.live.compare import compare_targets
 from tests.fakes import FakeHelm
 from tests.workflow.measured import ERRORS, WATCH, MeasuredWorld, verified
 from tests.workflow.world import INTEGRATION, PRODUCTION, SMOKE
@@ -221,3 +222,41 @@ async def test_a_release_that_runs_again_after_a_failed_promotion_is_still_watch
     assert await world.running("production") == {"app": "1.0.0" if errors else "1.0.1"}
     expected = "backed out after a failed watch period" if errors else STANDARD_SUCCESS
     assert (await closing_message(world)).startswith(expected)
+
+
+async def helm_upgrade(world):
+    world.helm.upgrade_by_hand("payments-production", APP, replicaCount=7)
+
+
+async def helm_uninstall(world):
+    await FakeHelm.uninstall(world.helm, "payments-production", APP, timedelta(minutes=1))
+
+
+@pytest.mark.parametrize(
+    ("by_hand", "has_stayed"), [(rollout_undo, False), (helm_upgrade, False), (helm_uninstall, False), (scale, True)]
+)
+async def test_a_standard_change_only_succeeds_if_its_release_is_still_there(world, by_hand, has_stayed):
+    await standard_change(world)
+    await by_hand(world)
+    await world.advance(hours=1)
+    await compare_targets(world.process.deps)
+    assert (await world.status("Environment", "production"))["drift"]
+    await world.advance(days=2)
+    expected = STANDARD_SUCCESS if has_stayed else "somebody has replaced it in production without a promotion"
+    assert (await closing_message(world)).startswith(expected)
+
+
+@pytest.mark.parametrize(("is_reverted", "outcome"), [(False, "WithIssues"), (True, "Successful")])
+async def test_a_change_is_only_a_success_once_the_replacement_is_reverted(world, is_reverted, outcome):
+    await standard_change(world)
+    await rollout_undo(world)
+    await world.advance(hours=1)
+    await compare_targets(world.process.deps)
+    await world.advance(days=2)
+    if is_reverted:
+        world.helm.on_rollback()
+        await compare_targets(world.process.deps)
+    else:
+        await world.review("patch", outcome="Successful")
+    await world.minutes(1)
+    assert (await world.status("ChangeRequest", "patch"))["outcome"] == outcome

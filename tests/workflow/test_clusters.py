@@ -176,7 +176,7 @@ async def test_a_deployment_is_resumed_after_the_cluster_was_lost_while_helm_ran
     await fake.advance(seconds=31)
     assert await fake.phase(promotion) == "Succeeded"
     history = [kept.revision.status.value for kept in fake.helm.history(THERE, "payments-app")]
-    assert history == ["failed", "deployed"]
+    assert history == ["superseded", "deployed"]
     assert ("rollback", "payments-app") not in fake.helm.calls
     assert len(await fake.uses("chg-1")) == 1
 

@@ -520,10 +520,13 @@ class Use(Schema):
     )
     rollback: bool | None = Field(None, description="True if the promotion is a rollback.")
     unhealthy: bool | None = Field(None, description="True if the release failed its watch period.")
-    unwatched: bool | None = Field(None, description="True if values were missing in the watch period.")
+    unwatched: bool | None = Field(None, description="True if the watch period has no result.")
     rejected: bool | None = Field(None, description="True if the sign-off of the deployment was rejected.")
     rolled_back_by: ObjectName | None = Field(
         None, description="The Promotion that was started under another change to return to an earlier release."
+    )
+    replaced_by_hand: bool | None = Field(
+        None, description="True while drift shows that somebody has replaced the release without a promotion."
     )
     approvals: ApprovalIndexes | None = Field(
         None,

@@ -442,7 +442,8 @@ def outcome_of_uses(uses: Sequence[Use], *, is_complete: bool) -> ReviewOutcome:
         return ReviewOutcome.BACKED_OUT
     if back_outs or not is_complete or any(use.failed_later for use in uses):
         return ReviewOutcome.FAILED
-    return ReviewOutcome.WITH_ISSUES if any(use.unwatched for use in uses) else ReviewOutcome.SUCCESSFUL
+    has_doubts = any(use.unwatched or use.replaced_by_hand for use in uses)
+    return ReviewOutcome.WITH_ISSUES if has_doubts else ReviewOutcome.SUCCESSFUL
 
 
 def _setbacks(uses: Sequence[Use]) -> Iterator[str]:
@@ -465,6 +466,8 @@ def _doubts(change: ChangeRequest, uses: Sequence[Use]) -> Iterator[str]:
     for use in uses:
         if use.rolled_back_by:
             yield f"promotion {use.rolled_back_by} was started to roll it back in {use.environment}"
+        if use.replaced_by_hand:
+            yield f"somebody has replaced it in {use.environment} without a promotion"
         if use.rejected:
             yield f"its sign-off in {use.environment} was rejected"
         if use.unwatched:

@@ -35,7 +35,8 @@ from lockflight.policy.snapshot import (
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.former_digests import VERSION_1
 from lockflight.policy.terms.gate_traits import gates_where
-from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Plan, PlanProblem, Revision
+from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.plan import DIGEST_VERSION, Plan, PlanProblem, Revision
 from lockflight.policy.terms.verdicts import Verdict
 
 RIGHTS: Final = frozenset({"Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"})
@@ -307,9 +308,7 @@ def effective_risk(change: ChangeRequest, levels: Mapping[str, RiskLevel]) -> Ri
 def running_digest(revisions: Iterable[Revision]) -> str:
     """Return one digest of everything that runs in a target."""
     running = {
-        r.helm_release: [r.plan, r.release_digest] if r.plan else [r.revision]
-        for r in sorted(revisions, key=lambda r: r.revision)
-        if r.status is HelmStatus.DEPLOYED
+        r.helm_release: [r.plan, r.release_digest] if r.plan else [r.revision] for r in running_revisions(revisions)
     }
     return canonical_digest(running)
 

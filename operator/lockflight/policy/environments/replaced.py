@@ -1,5 +1,7 @@
 """Whether what a promotion has deployed is still there, after later promotions or a person have changed the target."""
 
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment_rules import DriftState, DriftStatus
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.policy.environments.running import has_left_changes
 
@@ -14,6 +16,21 @@ def has_taken_over(promotion: Promotion) -> bool:
     status = promotion.status
     is_done = status.verified_at is not None or status.phase is Phase.SUCCEEDED
     return is_done or any(wave.state == "Deployed" for wave in status.waves)
+
+
+def is_replaced_by_hand(environment: Environment, promotion_uid: str) -> bool:
+    """Whether a target should run what the promotion deployed, but its drift shows another release, or none."""
+    targets = (each for each in environment.status.targets if each.promotion_uid == promotion_uid)
+    return any(_shows_replacement(environment.in_cluster_of(each).drift_of(each.application), each) for each in targets)
+
+
+def _shows_replacement(drift: DriftStatus | None, target: TargetStatus) -> bool:
+    if drift is None or drift.state is not DriftState.DRIFTED:
+        return False
+    own = {f"{each.helm_release}:{each.revision}" for each in target.revisions}
+    has_other_image = any(is_image(field.path) for obj in drift.objects for field in obj.fields)
+    lacks_component = any(obj.kind == "HelmRelease" and not field.path for obj in drift.objects for field in obj.fields)
+    return has_other_image or lacks_component or not own.issuperset(filter(None, drift.revisions.split(",")))
 
 
 def is_image(path: str) -> bool:

@@ -242,7 +242,7 @@ def revisions_from_status(row: TargetStatus) -> tuple[Revision, ...]:
         Revision(
             helm_release=each.helm_release,
             revision=each.revision,
-            status=HelmStatus.DEPLOYED,
+            status=HelmStatus.DEPLOYED,  # noqa: TID251  it is written, not looked for
             release_digest=running.release_digest if running else short_digest(row.digest),
             plan=running.plan if running else short_digest(row.plan_digest),
             promotion_uid=running.promotion_uid if running else row.promotion_uid,

@@ -40,6 +40,7 @@ from lockflight.policy.changes.override import change_is_exempt, freezes_to_over
 from lockflight.policy.changes.risk import used_environments
 from lockflight.policy.changes.standard import check_pattern as judge_standard_change
 from lockflight.policy.changes.strategies import Reversal
+from lockflight.policy.environments.replaced import is_replaced_by_hand
 from lockflight.policy.environments.settings import lower_environments_not_passed, unreachable_because
 from lockflight.policy.promotion.change_decision import ChangeInputs
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -171,7 +172,7 @@ async def with_plans(  # noqa: PLR0913
 
 
 def with_later_rollbacks(deps: Deps, change: ChangeRequest, releases: Mapping[str, Release | None]) -> ChangeRequest:
-    """The change with the rollbacks under other changes in its uses. ``releases`` are by the environment of a use."""
+    """The change with the rollbacks by other changes or by hand in its uses. ``releases`` are by their environments."""
     if change.spec.removes or not change.status.used_by:
         return change
     own = {use.promotion_uid for use in change.status.used_by}
@@ -193,7 +194,16 @@ def with_later_rollbacks(deps: Deps, change: ChangeRequest, releases: Mapping[st
             first = first_rollback(use, release, rollbacks, deps.store.siblings(stack, application))
         return use.with_fields(rolled_back_by=first.metadata.name) if first and first.metadata.uid not in own else use
 
-    return change.with_fields(status=change.status.with_fields(used_by=tuple(map(marked, change.status.used_by))))
+    uses = (_with_replacement(deps, marked(use), releases.get(use.environment)) for use in change.status.used_by)
+    return change.with_fields(status=change.status.with_fields(used_by=tuple(uses)))
+
+
+def _with_replacement(deps: Deps, use: Use, release: Release | None) -> Use:
+    """The use with whether somebody has replaced its release. That ends when the drift is reverted."""
+    name = use.environment.rpartition("/")[2]
+    environment = deps.store.get(Environment, release.metadata.namespace, name) if release is not None else None
+    is_replaced = environment is not None and is_replaced_by_hand(environment, use.promotion_uid)
+    return use.with_fields(replaced_by_hand=is_replaced or None)
 
 
 def _was_rejected(change: ChangeRequest) -> bool:
