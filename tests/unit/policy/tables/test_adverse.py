@@ -1,5 +1,8 @@
 """What stays with a release digest: failures, holds, and adverse events, and which changes they stop."""
 
+from dataclasses import replace
+from datetime import datetime
+
 import pytest
 
 from lockflight.api import reasons
@@ -15,6 +18,7 @@ from lockflight.api.release_record import AdverseEvent
 from lockflight.policy.approvals import lasting
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes import adverse
+from lockflight.policy.environments.fates import Fate, State
 from tests.unit.policy.builders import (
     NOW,
     PLAN_DIGEST,
@@ -31,6 +35,7 @@ from tests.unit.policy.catalog import patch_world
 from tests.unit.policy.tables.cases import (
     STOP,
     ago,
+    approved,
     judge,
     reading,
     seen_at,
@@ -268,3 +273,50 @@ def test_lasting_failures_return_to_a_release_unless_it_has_them_and_those_that_
     assert lasting.with_earlier_failures(standing, replaced).status.earlier_failures[-1] == own[0].with_fields(
         older_entries=1
     )
+
+
+@pytest.mark.parametrize(
+    ("to", "phase", "is_adverse"),
+    [("integration", Phase.FAILED, True), ("production", Phase.ABORTED, True), ("uat", Phase.ABORTED, False)],
+)
+def test_an_abort_is_an_adverse_event_only_in_production(to, phase, is_adverse):
+    assert bool(list(adverse.events_in_objects(release(), [], [ended(phase, to=to)], [], TIERS))) is is_adverse
+
+
+@pytest.mark.parametrize(
+    ("given", "is_adverse"),
+    [
+        ({}, True),
+        ({"environment": "integration"}, True),
+        ({"promotion": ended(Phase.SUCCEEDED)}, True),
+        ({"promotion": ended(Phase.SUCCEEDED, release_digest=digest("other"))}, False),
+        ({"environment": "local"}, False),
+        ({"state": State.REMOVED}, False),
+        ({"ended_by": None}, False),
+    ],
+)
+def test_a_rollback_of_this_content_is_an_adverse_event(given, is_adverse):
+    fate = Fate("uat", "payments-2.4.0", "2.4.0", State.ROLLED_BACK, NOW, ended_by=promotion(action="Rollback"))
+    assert bool(list(adverse.events_in_objects(release(), [], [], [replace(fate, **given)], TIERS))) is is_adverse
+
+
+def test_the_adverse_events_of_a_change_keep_their_id_when_the_release_gets_other_content():
+    made = change(hold=STOP, environments=["uat", "production"])
+
+    def events(content):
+        tried = ended(Phase.FAILED, release_digest=digest(content))
+        return list(
+            adverse.events_in_objects(with_status(release(), digest=digest(content)), [made], [tried], [], TIERS)
+        )
+
+    assert [first.id == second.id for first, second in zip(events("a"), events("b"), strict=True)] == [True, False]
+    assert (events("a")[0].in_production, events("a")[0].event.comment) == (True, STOP["reason"])
+
+
+@pytest.mark.parametrize(("phase", "at"), [(ChangePhase.CANCELED, ago(1)), (ChangePhase.ON_HOLD, None), (None, None)])
+def test_the_hold_of_a_change_that_has_ended_is_an_adverse_event_of_that_time(phase, at):
+    times = [each for age in (1, 9) for each in approved(change(), since=ago(age)).status.conditions]
+    made = with_status(change(hold=STOP, phase=phase), conditions=tuple(times))
+    shown = list(adverse.events_in_objects(release(), [made], [], [], TIERS))
+    (entry,) = adverse.adverse_entries(release(), {}, shown, NOW)
+    assert (shown[0].at, datetime.fromisoformat(entry.facts["adverseEvent"]["at"])) == (at, at or NOW)

@@ -416,3 +416,7 @@ def test_conditions_bind_unless_they_come_with_a_ratification_or_were_seen_as_no
     entries = (approval(ALICE, role, comment="Condition: a backup"), approval("bob"))
     made = with_status(made, approvals=entries, observed=observed, required_approvals=needs(ecab=1))
     assert enforced_conditions(made) == ({0: "a backup"} if is_enforced else {})
+
+
+def test_approvers_may_release_where_only_persons_have_to_be_independent():
+    assert approvals_of(ONE, effective(controlled(independence="Person"))).authority.not_releasing_in == ()

@@ -277,3 +277,13 @@ def test_the_authorization_of_an_older_emergency_leaves_out_its_ratifiers(kind, 
     made = change(approvals=(approval("dan", on_behalf_of="alice"), BOB), used_by=(use("old"),), type=kind)
     made = with_status(made, observed=seen_at(ago(3), ago(1)), required_approvals=needs(cab=1))
     assert [each["by"] for each in approvals_in_status(made)] == names
+
+
+def test_gate_freeze_minds_the_freeze_that_begins_first_among_windows_and_critical_dates():
+    long = freeze(timeZone="UTC", start="2026-12-01T12:05:00", end="2026-12-20T00:00:00")
+    dates = calendar(criticalDates=[{"name": "payday", "date": "12-10", "tiers": ["Production"]}])
+    assert judge(reasons.FREEZE, world(freezes=(long,), calendar=dates)).reason == reasons.FREEZE_STARTS_TOO_SOON
+
+
+def test_a_freeze_that_lets_running_deployments_finish_aborts_none():
+    assert override.aborting_freeze(world(freezes=(freeze(onRunning="Finish"),)), NOW) is None

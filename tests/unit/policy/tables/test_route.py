@@ -27,6 +27,7 @@ from tests.unit.policy.builders import (
     promotion,
     release,
     revision,
+    use,
     world,
 )
 from tests.unit.policy.catalog import CONTROL
@@ -481,3 +482,60 @@ def test_gate_order_does_not_let_a_test_environment_skip_anything_for_what_it_ru
     s = scene(at=UAT, release=made, revisions=RUNS["revisions"])
     assert (route_of(s, NOW).runs_here, judge(reasons.ORDER, s).reason) == (True, reasons.UPSTREAM_NOT_PASSED)
     assert not upstream_path(inputs_of(s), NOW).is_proven_here
+
+
+SCHEDULED = release(type="Scheduled", **OF_RUNNING)
+STARTED = with_status(emergency(), used_by=(use(promotion().metadata.uid),))
+KEEPS_APPROVALS_SHORT = production(control={"normal": {**CONTROL["normal"], "validFor": "1h"}})
+
+
+@pytest.mark.parametrize(
+    ("made", "given", "permits"),
+    [
+        (STARTED, {}, "Emergency, displaces"),
+        (emergency(used_by=(use("other"),)), {}, ""),
+        (URGENT, {"release": CONFIG}, "Emergency, displaces"),
+        (URGENT, {"release": SCHEDULED, "releases_by_name": {}}, "Emergency, displaces"),
+        (URGENT, {"release": CONFIG, "releases_by_name": {}}, "Emergency, displaces"),
+        (HOTFIX, {"release": SCHEDULED, **WITH_RULES}, EXEMPT_HOTFIX),
+        (HOTFIX, {"release": FIX, **WITH_RULES, **IN_UAT, "calendar": calendar()}, f"{EXEMPT_HOTFIX}, shorter path"),
+        (LATE, IN_UAT | {"last": KEEPS_APPROVALS_SHORT}, ""),
+        (STANDARD, {"at": CONTROLLED_UAT, "changes": (change(),)}, ""),
+        (change(), BEHIND | {"release": release(), "promotion": promotion(action="Remove")}, ""),
+        (
+            change(),
+            BEHIND | {"revisions": (revision(version="2.5.0"), revision(helm_release="b"))},
+            "Rollback, no train",
+        ),
+        (
+            change(),
+            ROLLBACK | {"revisions": (revision(version="2.5.0"), revision(helm_release="b"))},
+            "Rollback, no train",
+        ),
+    ],
+)
+def test_a_route_depends_on_the_release_and_on_the_rules_of_production(made, given, permits):
+    assert route(made, **given) == permits
+
+
+@pytest.mark.parametrize(
+    ("made", "given", "needs_train", "requested"),
+    [
+        (HOTFIX, {"release": FIX}, True, None),
+        (HOTFIX, {"release": FIX, **WITH_RULES}, None, None),
+        (URGENT, {}, None, None),
+        (STANDARD, IN_UAT, None, "Standard"),
+        (STANDARD, IN_UAT | {"release": FIX}, None, "Standard"),
+        (None, {"release": FIX}, None, "Hotfix"),
+        (None, {"release": CONFIG}, None, None),
+        (None, {"release": SCHEDULED}, None, None),
+    ],
+)
+def test_the_status_of_a_route_says_what_was_asked_for_in_vain(made, given, needs_train, requested):
+    status = route_of(scene(made, **given), NOW).status()
+    assert (status.needs_train, status.requested) == (needs_train, requested)
+
+
+@pytest.mark.parametrize("missing", ["release", "effective"])
+def test_without_a_release_or_an_environment_the_route_is_the_usual_one(missing):
+    assert route(URGENT, **{missing: None}) == ""
