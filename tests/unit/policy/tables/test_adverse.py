@@ -14,12 +14,14 @@ from lockflight.api.evidence import EvidenceWord
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EarlierEvents, EvidenceFailure
 from lockflight.api.history import EventType, HistoryEvent
 from lockflight.api.promotion import Phase, SignOff
-from lockflight.api.release_record import AdverseEvent
+from lockflight.api.release_record import AdverseEvent, RecordedPromotion
 from lockflight.policy.approvals import lasting
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes import adverse
 from lockflight.policy.environments.fates import Fate, State
 from tests.unit.policy.builders import (
+    FIVE,
+    IMAGE,
     NOW,
     PLAN_DIGEST,
     STACK,
@@ -320,3 +322,18 @@ def test_the_hold_of_a_change_that_has_ended_is_an_adverse_event_of_that_time(ph
     shown = list(adverse.events_in_objects(release(), [made], [], [], TIERS))
     (entry,) = adverse.adverse_entries(release(), {}, shown, NOW)
     assert (shown[0].at, datetime.fromisoformat(entry.facts["adverseEvent"]["at"])) == (at, at or NOW)
+
+
+@pytest.mark.parametrize(
+    ("start", "images"), [(None, ()), (record(None, plan={"components": [{"images": [IMAGE]}]}), (IMAGE,))]
+)
+def test_a_lasting_proof_has_the_times_and_images_on_record_but_no_sign_off(start, images):
+    facts = {
+        "environment": "uat",
+        "release_digest": OURS,
+        "promotion_uid": OWN,
+        "started_at": ago(2),
+        "verified_at": NOW,
+    }
+    proof = lasting.earlier_passage(RecordedPromotion.model_construct(**facts), FIVE[3], start).as_passage()
+    assert (proof.deployed_at, proof.verified_at, proof.signed_off_at, proof.images) == (ago(2), NOW, None, images)

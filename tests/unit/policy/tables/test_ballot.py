@@ -11,6 +11,7 @@ from lockflight.api.in_force import InForce
 from lockflight.api.promotion import Attestation
 from lockflight.policy.approvals.ballot import Authority, Objection
 from lockflight.policy.approvals.in_force import seal, with_seal
+from lockflight.policy.approvals.required import is_certainly
 from lockflight.policy.terms.persons import BUILT_IN
 from tests.unit.policy.builders import EVERYBODY, NOW, STACK, TWO_HOURS_AGO, ballot, digest, hours, meta, reviewed
 from tests.unit.policy.tables.cases import ROBOT, SECOND, Except, ago, needs, without_roles
@@ -340,3 +341,20 @@ def test_a_seal_covers_only_what_was_checked(in_force, not_releasing_in, is_seal
 def test_a_seal_names_the_version_before(generation, replaces):
     made = seal(cast(generation=generation, sealed=(0,)), (1,), IN_FORCE.with_fields(replaces=1), None)
     assert (made.replaces, made.approvals, made.plan_digest) == (replaces, (0, 1), PLAN)
+
+
+def test_only_what_follows_a_condition_takes_it_back():
+    assert len(cast(says(ANN), says(ANN), conditions={1: "a backup"}).count(EVERYBODY, NOW).unmet) == 1
+
+
+def test_an_edit_is_counted_apart_from_the_version_in_force():
+    edit = cast(says(ANN, generation=3), generation=3)
+    assert with_seal(edit, IN_FORCE.with_fields(plan_digest=OTHER_PLAN)) == edit
+    assert seal(edit, (0,), None, None).replaces is None
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "is_certain"), [(ANN, ANN_ELSEWHERE, True), (ROBOT, ROBOT, True), (ROBOT, f"{ROBOT}-2", False)]
+)
+def test_two_names_are_certainly_one_if_they_are_equal_or_of_one_person(first, second, is_certain):
+    assert is_certainly(first, second, BUILT_IN) is is_certain

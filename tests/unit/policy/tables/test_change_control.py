@@ -9,6 +9,7 @@ from lockflight.api.changerequest import ChangePhase, ChangePlan
 from lockflight.api.common import RiskLevel
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Outcome, Phase
+from lockflight.policy.changes.risk import change_base
 from lockflight.policy.terms.digests import change_digest
 from lockflight.policy.terms.plan import PlannedCanary, PlanProblem
 from tests.unit.policy.builders import (
@@ -193,6 +194,19 @@ def test_todays_risk_decides_who_approves_until_the_change_is_used(uses, is_open
 def test_approvals_that_were_not_seen_yet_are_for_the_risk_in_the_status(observed, uses, is_open):
     made = planned_as(with_status(change(used_by=uses), observed=observed), risk=RiskLevel.LOW, base=digest("old"))
     assert verdict_on(made, **RISKY).open is is_open
+
+
+def test_a_further_attempt_keeps_its_approvals_although_the_first_has_changed_what_runs():
+    observed = seen_at(
+        ago(3),
+        ago(3),
+        risk=RiskLevel.LOW,
+        base=change_base([ChangePlan(environment="production", digest=PLAN_DIGEST, base=digest("old"))], {}),
+    )
+    made = planned_as(
+        with_status(change(used_by=(use("first"),)), observed=observed), risk=RiskLevel.HIGH, base=digest("old")
+    )
+    assert verdict_on(made).open
 
 
 BOTH = change(environments=["production", "uat"])

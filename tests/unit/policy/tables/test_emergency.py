@@ -11,6 +11,7 @@ from lockflight.api.change_records import Unauthorized
 from lockflight.api.changerequest import ChangePhase, ChangeType
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Action, GateStatus, Phase, VerificationStatus
+from lockflight.policy.approvals.ballot import Authority
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes import emergency as rules
 from lockflight.policy.environments.settings import emergency_terms
@@ -476,3 +477,24 @@ def test_a_bypass_skips_only_the_listed_gates_and_owes_their_images_and_commits(
     s = world(environment=target, changes=(emergency(),), release=COMMITTED, replaced_commits=("a" * 40,))
     skipped = (skip for each in evaluate_all(s, NOW) for skip in each.verdict.skipped_gates)
     assert [(each.gate, each.images, each.replaced_commits) for each in skipped] == owed
+
+
+def test_a_bypass_of_sign_offs_does_not_spare_a_hotfix_the_rest_of_its_path():
+    fix = release(type="Hotfix", basedOn={"name": "payments-2.3.1"}, passed=(passage(**UNSIGNED),))
+    s = world(environment=lenient(bypass=["SignOffs"], orderDownTo=None), release=fix, changes=(emergency(),))
+    order = next(each.verdict for each in evaluate_all(s, NOW) if each.gate == reasons.ORDER)
+    assert (order.open, may_read_secrets(s, NOW), may_read_secrets(world(), NOW)) == (False, False, True)
+
+
+def test_a_second_start_keeps_an_approval_that_was_relayed_for_the_first():
+    relayed = approval(CONNECTOR, on_behalf_of="alice").with_fields(ticket="lf-1")
+    made = used(relayed, BOB)
+    ballot = replace(
+        ballot_of(made, needs(cab=1)), void={}, authority=Authority(namespace="payments", relays={CONNECTOR})
+    )
+    assert rules.count_without_ratifiers(made, ballot, EVERYBODY, NOW).counted == (0,)
+
+
+def test_an_approver_of_the_emergency_is_told_that_their_ratification_does_not_count():
+    made = used(ERIN, approval("erin"))
+    assert [each.index for each in rules.ratification_state(made, [TERMS], ballot_of(made), EVERYBODY).uncounted] == [1]

@@ -358,3 +358,16 @@ def test_scans_have_to_be_fresh_and_clean(made, others, reason, retry_at):
 def test_the_gate_needs_no_claim_of_a_review_that_the_git_server_shows(monkeypatch):
     monkeypatch.setattr(reviews, "reviews_of", lambda _: (REVIEWED,))
     assert gate(with_status(COMMITTED, evidence=(word(),)), FROM_SERVER).open
+
+
+def test_a_reviewed_pull_request_still_needs_the_right_to_attest_it():
+    made = attested(word(type=PULL_REQUEST, reviewers=["bob@example"]))
+    assert not gate(made, {"evidence": [PULL_REQUEST]}, rights=without_roles("ci")).open
+
+
+def test_the_gate_closes_with_the_first_type_of_evidence_that_expires():
+    made, signatures = (
+        attested(WITH_SIGNATURE, word(type="other", attestation="second")),
+        {"first": signed(until(2)), "second": signed(until(1))},
+    )
+    assert gate(made, {"signed": ["load", "other"], "trust": TRUST}, signatures=signatures).retry_at == ago(-1)

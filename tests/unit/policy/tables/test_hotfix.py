@@ -15,7 +15,13 @@ from lockflight.policy.approvals.coverage import (
     coverage_of_target,
     running_versions,
 )
-from lockflight.policy.changes.hotfix import back_merge, back_merged_condition, count_hotfixes, hotfix_origin
+from lockflight.policy.changes.hotfix import (
+    back_merge,
+    back_merged_condition,
+    count_hotfixes,
+    hotfix_approvals,
+    hotfix_origin,
+)
 from lockflight.policy.terms.plan import HelmStatus
 from tests.unit.policy.builders import FIVE, NOW, calendar, change, passage, release, revision, use, world
 from tests.unit.policy.tables.cases import SECOND, ago, by_name, judge, with_status
@@ -238,3 +244,24 @@ def test_an_author_of_a_covered_release_cannot_approve_even_before_the_status_na
 
 def test_coverage_of_a_bulk_change_is_kept_for_each_stack():
     assert coverage_of_target(world(bulk_change=change()), change()).environment == "payments/production"
+
+
+@pytest.mark.parametrize(
+    ("second", "back_in", "backed_out"),
+    [
+        ({"running_since": None}, ("production", "second"), True),
+        ({"running_since": None}, ("production",), None),
+        ({}, ("production", "second"), None),
+    ],
+)
+def test_a_hotfix_is_rolled_back_only_if_every_production_environment_went_back(second, back_in, backed_out):
+    proofs = (*STOPPED.status.environments, passage("second", deployed_at=ago(8), **second), passage())
+    lower = made("1.0.0", passed=[passage(name, deployed_at=ago(5)) for name in back_in])
+    found = back_merge(with_status(FIX, environments=proofs), {"production": RULES, "second": None}, by_name(lower))
+    assert found == DUE.with_fields(backed_out=backed_out)
+
+
+def test_a_hotfix_needs_the_approvals_of_the_calendars_that_have_rules_for_it():
+    assert (
+        hotfix_approvals(change(hotfix={"defect": "PAY-1"}), [None, calendar(), RULES]) == RULES.spec.hotfix.approvals
+    )

@@ -6,8 +6,10 @@ import pytest
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import ChangePhase
+from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Outcome, Phase
 from lockflight.api.routes import RouteKind
+from lockflight.policy.approvals.decisions import questions
 from lockflight.policy.changes.route import asks_to_skip_lead_time, requested_route, route_of
 from lockflight.policy.snapshot import Destination, RelatedApplication
 from lockflight.policy.upstream import upstream_path
@@ -539,3 +541,80 @@ def test_the_status_of_a_route_says_what_was_asked_for_in_vain(made, given, need
 @pytest.mark.parametrize("missing", ["release", "effective"])
 def test_without_a_release_or_an_environment_the_route_is_the_usual_one(missing):
     assert route(URGENT, **{missing: None}) == ""
+
+
+@pytest.mark.parametrize(
+    ("made", "source", "setting", "is_tested_first"),
+    [
+        (with_status(emergency(), plan_digest=None), "Secret", None, True),
+        (with_status(emergency(), plan_digest=None), "Secret", False, False),
+        (with_status(emergency(), plan_digest=None), "ConfigMap", None, False),
+        (with_status(STANDARD, plan_digest=None), "Secret", None, False),
+        (emergency(), "Secret", None, False),
+    ],
+)
+def test_an_emergency_route_is_tested_first_if_a_secret_keeps_it_from_a_plan(made, source, setting, is_tested_first):
+    sources = [{"kind": kind, "name": "values", "key": "values.yaml"} for kind in ("ConfigMap", source)]
+    last = production({**EVERY_ROUTE, "testBeforeApproval": setting}, valuesFrom=sources)
+    assert bool(route(made, at=UAT, last=last)) is is_tested_first
+
+
+@pytest.mark.parametrize(
+    ("made", "given", "overtakes"),
+    [(approved(STANDARD), IN_UAT, True), (None, IN_UAT, False), (change(), BEHIND, True)],
+)
+def test_gate_concurrency_lets_a_way_back_pass_the_calendars_queue_and_any_route_in_tests(made, given, overtakes):
+    assert judge(reasons.CONCURRENCY, scene(made, other_promotions=(FROZEN,), **given)).open is overtakes
+
+
+IN_TWO_CLUSTERS = with_status(
+    production(target={"clusters": ["a", "b"]}),
+    targets=(
+        TargetStatus.model_construct(
+            application="payments", namespace="a/payments-production", digest=digest("payments-2.4.0"), verified_at=NOW
+        ),
+    ),
+)
+
+
+@pytest.mark.parametrize(
+    ("made", "given", "permits"),
+    [
+        (
+            LATE,
+            {"last": production({"replacementApprovals": [{"role": "cab"}]})},
+            "Train, no lead time, displaces, replaces",
+        ),
+        (STANDARD, {"at": CONTROLLED_UAT}, ""),
+        (change(), IN_UAT | {"release": CONFIG}, ""),
+        (
+            change(),
+            RUNS | {"release": has_passed(running_since=None), "last": IN_TWO_CLUSTERS},
+            "Values, no train, runs here",
+        ),
+    ],
+)
+def test_a_route_has_its_own_setting_and_only_the_promotions_own_change_is_judged_elsewhere(made, given, permits):
+    assert route(made, **given) == permits
+
+
+def test_the_rights_of_a_routes_approvers_are_asked_for_under_the_rules_of_production():
+    last = production(control={**CONTROL, "independence": "Function"})
+    assert "create" in {each.verb for each in questions(scene(LATE, UAT, last))}
+
+
+def test_gate_source_treats_new_values_like_the_release_that_they_are_based_on():
+    base = release("2.3.1", passed=(), **FROM_FIX_BRANCH)
+    s = scene(at=environment("uat", "UAT", entry=FIX_BRANCHES), release=CONFIG, releases_by_name=by_name(base))
+    assert judge(reasons.SOURCE, s).reason == reasons.BRANCH_ONLY_FOR_FIXES
+
+
+def test_gate_order_needs_all_that_is_left_of_a_path_and_never_skips_tier_local():
+    at = environment("uat", "UAT", promotesFrom=["system-test", "local"], require="Any")
+    path = upstream_path(inputs_of(scene(HOTFIX, at, release=FIX, **WITH_RULES)), NOW)
+    assert (path.names, path.any_of_them) == (("local",), False)
+
+
+def test_gate_order_does_not_ask_a_hotfix_that_runs_for_its_whole_path_again():
+    fix = release(type="Hotfix", passed=(passage(), passage("production")), **OF_RUNNING)
+    assert judge(reasons.ORDER, scene(change(), **RUNS | {"release": fix})).open

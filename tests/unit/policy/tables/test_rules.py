@@ -1,6 +1,7 @@
 """What the approval of a rule covers, and how the last approved version is kept and compared."""
 
 import json
+from functools import reduce
 
 import pytest
 
@@ -22,25 +23,33 @@ from tests.unit.policy.tables.cases import with_spec, with_status
 
 BASELINE = environment(namespace=ROOT, governance={"approvals": [{"role": "cab"}]}, soak="1h")
 NOBODY, ROBOTS = Identities(), Identities(programs=("robot-*",))
-FIRST_SERVER = with_metrics_servers(BASELINE, ["a"])
+
+
+def test_a_baseline_covers_the_identities_and_the_git_servers():
+    with_server = with_status(BASELINE, git_servers=("git",))
+    assert (
+        len(
+            {baseline_digest(BASELINE, NOBODY), baseline_digest(BASELINE, ROBOTS), baseline_digest(with_server, NOBODY)}
+        )
+        == 3
+    )
 
 
 @pytest.mark.parametrize(
-    ("before", "after", "identities", "needs_approval"),
+    ("earlier", "now", "needs_approval"),
     [
-        (BASELINE, BASELINE, ROBOTS, True),
-        (BASELINE, with_status(BASELINE, git_servers=("git",)), NOBODY, True),
-        (BASELINE, FIRST_SERVER, NOBODY, False),
-        (BASELINE, with_metrics_servers(with_metrics_servers(BASELINE, []), ["a"]), NOBODY, False),
-        (FIRST_SERVER, with_metrics_servers(FIRST_SERVER, ["b"]), NOBODY, True),
-        (FIRST_SERVER, with_metrics_servers(FIRST_SERVER, []), NOBODY, True),
-        (with_metrics_servers(FIRST_SERVER, ["b"]), with_metrics_servers(FIRST_SERVER, ["c"]), NOBODY, True),
+        ([], ["a"], False),
+        ([[]], ["a"], False),
+        ([["a"]], ["a"], False),
+        ([["a"]], ["b"], True),
+        ([["a"]], [], True),
+        ([["a"], ["b"]], ["c"], True),
     ],
 )
-def test_a_baseline_covers_the_identities_and_all_servers_but_the_first_for_metrics(
-    before, after, identities, needs_approval
-):
-    assert (baseline_digest(before, NOBODY) != baseline_digest(after, identities)) is needs_approval
+def test_the_rules_of_a_baseline_cover_all_metrics_servers_but_the_first(earlier, now, needs_approval):
+    before = reduce(with_metrics_servers, earlier, BASELINE)
+    after = with_metrics_servers(before, now)
+    assert (baseline_digest(before, NOBODY) != baseline_digest(after, NOBODY)) is needs_approval
 
 
 def test_the_digest_of_a_rule_does_not_follow_decisions_on_other_content():

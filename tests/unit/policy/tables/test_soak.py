@@ -62,6 +62,7 @@ RUNNING = measured("Running")
         ((measured("Passed"),), reasons.PASSED),
         ((measured("Failed"),), reasons.UNHEALTHY_UPSTREAM),
         ((RUNNING,), reasons.SOAK_NOT_MEASURED),
+        ((measured("Inconclusive"),), reasons.SOAK_NOT_MEASURED),
         ((), reasons.SOAK_NOT_MEASURED),
         ((measured("Passed", "earlier", 99),), reasons.SOAK_NOT_MEASURED),
         ((measured("Passed", "earlier", 99), RUNNING), reasons.PASSED),
