@@ -133,10 +133,17 @@ def _needs_ticket(change: ChangeRequest) -> bool:
     return is_active and spec.hold is None and spec.cancel is None
 
 
-def with_reading_requested(change: ChangeRequest, now: datetime) -> ChangeRequestStatus:
-    """The status with a request to read the ticket. An unanswered one stands, so an outage causes no writes."""
+def with_reading_requested(change: ChangeRequest, now: datetime, *, renews: bool = False) -> ChangeRequestStatus:
+    """The status with a request to read the ticket. An unanswered one stands, so an outage causes no writes.
+
+    With ``renews``, it is repeated once its answer would be too old to count, at the cost of a write each minute.
+    """
     use = change.status.change_system
-    if use is None or (reading_is_requested(change) and (use.reading_requested_at or now) <= now):
+    if use is None:
+        return change.status
+    asked_at = use.reading_requested_at or now
+    is_outdated = now < asked_at or (renews and now >= asked_at + MAX_READING_AGE)
+    if reading_is_requested(change) and not is_outdated:
         return change.status
     return change.status.with_fields(change_system=use.with_fields(reading_requested_at=now.replace(microsecond=0)))
 

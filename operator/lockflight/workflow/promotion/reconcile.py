@@ -281,7 +281,10 @@ async def _request_reading(deps: Deps, snapshot: Snapshot, verdicts: tuple[Named
     change, now = snapshot.bulk_change or snapshot.change, deps.clock.now()
     closed_gates = [each.gate for each in verdicts if not each.verdict.open]
     if change is not None and closed_gates == [reasons.TICKET] and needs_reading(snapshot, now):
-        await write_status(deps, change, with_reading_requested(change, now), guarded=True)
+        connector_works = any(each.verdict.reason == reasons.TICKET_READING_DUE for each in verdicts)
+        is_urgent = is_emergency(change) or snapshot.promotion.spec.action is Action.ROLLBACK
+        status = with_reading_requested(change, now, renews=connector_works and is_urgent)
+        await write_status(deps, change, status, guarded=True)
 
 
 async def _end_without_deploying(
