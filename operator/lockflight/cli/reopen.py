@@ -87,3 +87,5 @@ def reopen(app: App, *, change: str, schedule_start: str | None, schedule_end: s
             output.note(
                 f"promote again: {app.command(f'promote {ended.spec.release} --env {environment} --change {name}')}"
             )
+            plan = app.command(f"plan {ended.spec.release} --env {environment}")
+            output.note(f"any lead time starts again; for the earliest start: {plan}")

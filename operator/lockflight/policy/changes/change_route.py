@@ -40,7 +40,11 @@ def _route(change: ChangeRequest, release: Release, promotions: Sequence[Promoti
     if kind is None or (kind is RouteKind.HOTFIX and change.spec.hotfix is None):
         return None
     wanted = "a candidate's place on its train" if kind is RouteKind.TRAIN else f"route {kind}"
-    return RouteStatus(kind=RouteKind.TRAIN, requested=kind, message=f"asks for {wanted}")
+    message, actual = f"asks for {wanted}", release.status.route
+    # For these two, people approve the route itself, so they have to know whether their approval is all that it lacks.
+    if is_open and kind in (RouteKind.HOTFIX, RouteKind.TRAIN) and actual is not None and actual.requested is kind:
+        message = f"{message}; so far, the release {actual.message}"[:MAX_ROUTE_TEXT]
+    return RouteStatus(kind=RouteKind.TRAIN, requested=kind, message=message)
 
 
 def _waits_under(promotion: Promotion, change: str) -> bool:
