@@ -176,7 +176,9 @@ class Trains:
         latest = min(after.production, after.cut_off + (train.production - train.cut_off))
         msg = (
             f"spec.movedTrains: train {train.name} would overtake {before.name} or {after.name}: allowed is a "
-            f"production time between {local_and_utc(earliest, self.zone)} and {local_and_utc(latest, self.zone)}"
+            f"production time between {local_and_utc(earliest, self.zone)} and {local_and_utc(latest, self.zone)}, "
+            f"because its last sprint ends on {train.end}; if you mean another train, as after a change of the "
+            "cadence, correct the name"
         )
         raise InvalidTime(msg)
 
