@@ -337,3 +337,8 @@ def test_a_lasting_proof_has_the_times_and_images_on_record_but_no_sign_off(star
     }
     proof = lasting.earlier_passage(RecordedPromotion.model_construct(**facts), FIVE[3], start).as_passage()
     assert (proof.deployed_at, proof.verified_at, proof.signed_off_at, proof.images) == (ago(2), NOW, None, images)
+
+
+def test_the_subjects_of_lasting_records_keep_the_names_under_which_they_are_stored():
+    assert lasting.digest_subject(release()).uid == "910365586a0fa1950776eca6a86d23d5"
+    assert lasting.rejection_subject(release(), "production").uid == "907b1d1e052dcda22e3a97ced3a9a5fd"

@@ -11,6 +11,7 @@ from lockflight.api.change_records import Unauthorized
 from lockflight.api.changerequest import ChangePhase, ChangeType
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import Action, GateStatus, Phase, VerificationStatus
+from lockflight.api.reviews import ReviewedRange, ReviewException
 from lockflight.policy.approvals.ballot import Authority
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.changes import emergency as rules
@@ -46,6 +47,7 @@ from tests.unit.policy.tables.cases import (
     approved,
     effective,
     into,
+    judge,
     needs,
     reading,
     seen_at,
@@ -498,3 +500,19 @@ def test_a_second_start_keeps_an_approval_that_was_relayed_for_the_first():
 def test_an_approver_of_the_emergency_is_told_that_their_ratification_does_not_count():
     made = used(ERIN, approval("erin"))
     assert [each.index for each in rules.ratification_state(made, [TERMS], ballot_of(made), EVERYBODY).uncounted] == [1]
+
+
+def test_a_debt_can_be_accepted_after_the_rules_for_emergencies_are_gone():
+    debts = (debt("Soak"), debt("Ratification", approvals=needs(cab=1)))
+    made = with_status(used(ERIN, review=(reviewed(accepts=["Soak"]),)), debts=debts)
+    assert rules.settle_debts(made, [], None, None, {}, NOW)[0].settled_by
+
+
+def test_a_bypass_of_unreviewed_commits_owes_their_reviews(monkeypatch):
+    pushed = ReviewException(commits=("b" * 40,), state="Unreviewed", problem="pushed")
+    found = ReviewedRange(repository=REPOSITORY, revision="b" * 40, exceptions=(pushed,))
+    monkeypatch.setattr("lockflight.policy.gates.bypass.reviews_of", lambda _: (found,))
+    s = world(environment=RULES, changes=(emergency(),), replaced_commits=("a" * 40,))
+    verdicts = dict.fromkeys(reasons.GATES, passed()) | {reasons.EVIDENCE: waiting(reasons.REVIEW_MISSING, "")}
+    (owed,) = emergency_bypass(s, passed()).apply(verdicts, NOW, judge)[reasons.EVIDENCE].skipped_gates
+    assert owed.replaced_commits == ("a" * 40,)

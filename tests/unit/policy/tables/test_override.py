@@ -287,3 +287,14 @@ def test_gate_freeze_minds_the_freeze_that_begins_first_among_windows_and_critic
 
 def test_a_freeze_that_lets_running_deployments_finish_aborts_none():
     assert override.aborting_freeze(world(freezes=(freeze(onRunning="Finish"),)), NOW) is None
+
+
+def test_gate_freeze_has_no_time_to_open_during_a_freeze_without_an_end():
+    verdict = judge(reasons.FREEZE, world(freezes=(freeze(end=None), at("13:00", "14:00", "next"))))
+    assert (verdict.reason, verdict.retry_at) == (reasons.FREEZE_ACTIVE, None)
+
+
+@pytest.mark.parametrize("reason", [reasons.PASSED, reasons.BACK_OUT])
+def test_the_authorization_lists_as_many_freezes_as_it_can_store(reason):
+    s = world(freezes=tuple(freeze(f"freeze-{number}", **SPARES) for number in range(65)))
+    assert len(authorization(s, [NamedVerdict(reasons.FREEZE, passed(reason=reason))], NOW).freezes) == 64

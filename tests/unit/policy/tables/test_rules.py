@@ -7,6 +7,7 @@ import pytest
 
 from lockflight.api.identities import Identities
 from lockflight.policy.approvals.decisions import new_rule_approvals
+from lockflight.policy.audit.chain import rule_spec_as_written
 from lockflight.policy.gates.rules import (
     RuleChange,
     baseline_digest,
@@ -18,6 +19,8 @@ from lockflight.policy.gates.rules import (
     rule_statuses,
     with_metrics_servers,
 )
+from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.former_digests import rule_spec
 from tests.unit.policy.builders import ROOT, approval, calendar, digest, environment, world
 from tests.unit.policy.tables.cases import with_spec, with_status
 
@@ -109,3 +112,19 @@ def test_a_governed_baseline_is_also_counted_with_the_identities_that_were_last_
 def test_each_of_the_rules_of_a_promotion_is_approved_by_its_own_digest():
     s = world(environment=environment(governance={"approvals": [{"role": "cab"}]}), calendar=calendar())
     assert [each.digest for each in rule_statuses(s)] == [rule_digest(s.environment, ["uat"]), rule_digest(s.calendar)]
+
+
+@pytest.mark.parametrize("order", [("current", "former"), ("former", "current")])
+def test_the_first_decision_on_a_rule_chooses_between_its_current_and_its_former_spelling(order):
+    rule = environment(data={"allowed": ["Anonymized"]})
+    digests = {
+        "current": rule_digest(rule),
+        "former": canonical_digest(rule_spec("Environment", rule_spec_as_written(rule))),
+    }
+    earlier = approval("a", generation=0, plan_digest=digests[order[1]])
+    entries = (
+        earlier,
+        approval("a", plan_digest=digest("other")),
+        *(approval("a", plan_digest=digests[each]) for each in order),
+    )
+    assert rule_digest(with_status(rule, approvals=entries)) == digests[order[0]] != digests[order[1]]
