@@ -62,3 +62,20 @@ async def test_only_a_patch_that_waits_for_a_train_is_told_about_standard_change
     assert await company.running("uat") == {"app": "1.0.1"}
     feature = await company.tested("1.1.0")
     assert "--standard" not in await company.run("jo", f"why {feature}-uat")
+
+
+async def test_nobody_is_told_to_promote_a_release_where_it_can_never_enter(company):
+    release = await company.build("payments", "1.1.0", source={"branch": "main"})
+    await company.promote(release, "uat")
+    await company.settle()
+    told = company.read("why", f"{release}-uat").output
+    assert "it cannot enter system-test: spec.source.tag is missing" in told
+    assert "--env system-test" not in told
+
+
+async def test_nobody_is_told_to_abort_a_promotion_that_has_ended(company):
+    promotion = await company.promote("payments-1.0.0", "production", name="again", changeRequestRef={"name": "gone"})
+    await company.settle()
+    assert "abort again" in company.read("why", promotion).output
+    await company.run("jo", "abort again")
+    assert "abort again" not in company.read("why", promotion).output

@@ -216,9 +216,11 @@ _MISSING_ROLE: Final = re.compile(r"\bmore of role ([a-z0-9-]+)")
 def next_step(gate: GateStatus, promotion: Promotion) -> str:
     """What to do about a closed gate, on one line.
 
-    Empty for an unknown gate, and if its message says what to do, or names the gate that does.
+    Empty for an unknown gate, and if its message says what to do, or names the gate that does. Once the promotion
+    has ended, only a gate that denied it has a next step.
     """
-    if gate.name in waiting_for_cluster(promotion):
+    has_ended = promotion.status.phase is not None and promotion.status.phase.final
+    if gate.name in waiting_for_cluster(promotion) or (has_ended and gate.outcome is not Outcome.DENIED):
         return ""
     if _says_what_to_do(gate.message):
         return ""

@@ -16,11 +16,7 @@ _MAX_LISTED: Final = 8
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/datapolicy.md."""
-    s, allowed, environment = (
-        inputs.snapshot,
-        allowed_classes(inputs.effective.spec.data),
-        inputs.environment.metadata.name,
-    )
+    s, allowed, environment = inputs.snapshot, allowed_classes(inputs.effective.spec.data), inputs.effective.name
     declared = inputs.release.spec.data()
     forbidden = [
         f"spec.components[{component}].data[{each.name}] of release {inputs.release.metadata.name} is {each.class_}"

@@ -6,11 +6,12 @@ from datetime import datetime
 
 from lockflight.api import reasons
 from lockflight.api.change_records import Bypass
-from lockflight.api.promotion import Action
+from lockflight.api.promotion import Action, Outcome
 from lockflight.policy.changes.expected_route import with_expected_route
 from lockflight.policy.changes.route_advice import how_to_raise
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.environments.urgency import is_emergency
+from lockflight.policy.gates import data_policy, evidence, source
 from lockflight.policy.gates.bypass import may_skip_environment
 from lockflight.policy.snapshot import GateInput, Snapshot
 from lockflight.policy.terms.commands import plan_command, promote_command
@@ -88,7 +89,11 @@ def _step_in(inputs: GateInput, name: str, now: datetime) -> str:
         is_open = each.status.phase is None or not each.status.phase.final
         if is_open and each.spec.environment_ref.name == name and each.spec.action is Action.DEPLOY:
             return f"its promotion there is open, see lockflight -n {s.stack} why {each.metadata.name}"
-    if (step := how_to_raise(_seen_from(inputs, name).snapshot, now)) is not None:
+    there = _seen_from(inputs, name).snapshot
+    for verdict in (gate.evaluate(there, now) for gate in (source, evidence, data_policy)):
+        if verdict.outcome is Outcome.DENIED:
+            return f"it cannot enter {name}: {verdict.message}"
+    if (step := how_to_raise(there, now)) is not None:
         return step
     if not s.route_changes and _runs_higher_version(s, name, inputs.release.spec.version):
         return f"a higher version runs there, so see {plan_command(s.stack, release, inputs.effective.name)}"
