@@ -2,7 +2,6 @@
 
 import argparse
 import gc
-import itertools
 import logging
 import os
 import secrets
@@ -11,8 +10,10 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterable
+from collections import Counter
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 import structlog
 
@@ -21,20 +22,19 @@ from tests.simulation import sabotage
 from tests.simulation.history import History
 from tests.simulation.search import Played, Summary, play_seed, play_seeds
 from tests.simulation.shrinking import shrink
-from tests.simulation.stories import THEMES, history_of
-
-
-def _seeds(text: str) -> list[int]:
-    ranges = (part.partition("-") for part in text.split(","))
-    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
+from tests.simulation.sorts import FIXED, SORTS, Seed, seeds_in
 
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m tests.simulation", description=__doc__, allow_abbrev=False)
     which = parser.add_mutually_exclusive_group()
     which.add_argument("--minutes", type=float, help="play new seeds for this long")
-    which.add_argument("--seeds", type=_seeds, help="play these, such as 0-99,120. Default: two for each theme")
-    which.add_argument("--seed", type=int, help="play one, and print its whole history")
+    which.add_argument(
+        "--seeds", type=seeds_in, help="play these, such as process:0-9,story:4. Default: the fixed ones"
+    )
+    which.add_argument("--seed", type=lambda text: seeds_in(text)[0], help="play one, and print its whole history")
+    parser.add_argument("--sort", choices=SORTS, help="with --minutes, play only this sort. Default: all")
+    parser.add_argument("--first", action="store_true", help="stop at the first finding, and print only that")
     parser.add_argument("--jobs", type=int, default=os.cpu_count() or 1, help="processes. Default: one for each core")
     parser.add_argument("--no-shrink", action="store_true", help="only name the findings and their seeds")
     parser.add_argument("--pages", action="store_true", help="also compare the web pages at the end of each history")
@@ -42,13 +42,16 @@ def _parser() -> argparse.ArgumentParser:
     source = parser.add_mutually_exclusive_group()
     source.add_argument("--source", type=Path, metavar="CHECKOUT", help="run the operator of another checkout")
     source.add_argument("--undo", metavar="COMMIT", help="run the operator without what this commit did to it")
+    source.add_argument("--with-faults", action="store_true", help="spoil each of some lines of the operator in turn")
     return parser
 
 
 def main() -> int:
-    """Exits with 1 after a finding. With --without-gates, it does so if a gate was not missed."""
+    """Exits with 1 after a finding. With --without-gates and --with-faults, it does so if one was not noticed."""
     parser = _parser()
     options = parser.parse_args()
+    if options.with_faults:
+        return _try_faults(options)
     if options.source or options.undo:
         if "SIMULATED_SOURCE" not in os.environ:
             return _run_with_other_source(parser, options)
@@ -59,35 +62,41 @@ def main() -> int:
     if options.seed is not None:
         return _replay(options)
     summary, kept = Summary(), []
-    for played in play_seeds(_chosen_seeds(options), options.jobs, _author(options)):
+    for played in play_seeds(_chosen_seeds(options, summary), options.jobs, _author(options)):
         is_news = any(finding not in summary.seeds for finding in played.outcome.findings)
         for finding in (each for each in played.outcome.findings if each not in summary.seeds):
             print(f"seed {played.seed} breaks {finding}", flush=True)
+            if options.first:
+                return 1
         if is_news or options.without_gates:
             kept.append(played)
         summary.add(played)
-    print(f"\n{summary.table()}\n", flush=True)
+    print(f"\n{summary.table()}\n\n{summary.gaps()}\n", flush=True)
     if options.without_gates:
         return _switch_off_gates(kept)
     _report(summary, kept, options)
     return int(bool(summary.seeds))
 
 
-def _author(options: argparse.Namespace) -> Callable[[int], History]:
+def _author(options: argparse.Namespace) -> Callable[[Seed], History]:
     if not options.pages:
-        return history_of
+        return Seed.history
     # The operator of another checkout may have no pages.
     from tests.simulation.pages import history_with_pages
 
     return history_with_pages
 
 
-def _chosen_seeds(options: argparse.Namespace) -> Iterable[int]:
+def _chosen_seeds(options: argparse.Namespace, summary: Summary) -> Iterator[Seed]:
     if options.minutes is None:
-        return options.seeds or range(2 * len(THEMES))
-    first, end = secrets.randbelow(10**12), time.monotonic() + 60 * options.minutes
-    print(f"The seeds begin with {first}.", flush=True)
-    return itertools.takewhile(lambda _: time.monotonic() < end, itertools.count(first))
+        yield from options.seeds or FIXED
+        return
+    first, end, begun = secrets.randbelow(10**12), time.monotonic() + 60 * options.minutes, Counter[str]()
+    print(f"The seeds of each sort begin with {first}.", flush=True)
+    while time.monotonic() < end:
+        sort = options.sort or summary.next_sort(begun)
+        begun[sort] += 1
+        yield Seed(sort, first + begun[sort] - 1)
 
 
 def _replay(options: argparse.Namespace) -> int:
@@ -136,9 +145,27 @@ def _run_with_other_source(parser: argparse.ArgumentParser, options: argparse.Na
                 parser.exit(2, f"{options.undo} cannot be undone:\n{error.stderr.decode()}{advice}\n")
         if not (source / "operator" / "lockflight").is_dir():
             parser.error(f"{source} has no operator/lockflight")
-        environment = os.environ | {"SIMULATED_SOURCE": "1", "PYTHONPATH": str(source.resolve() / "operator")}
-        command = [sys.executable, "-m", "tests.simulation", *sys.argv[1:]]
-        return subprocess.run(command, env=environment, check=False).returncode
+        return _run_with(source, sys.argv[1:]).returncode
+
+
+def _run_with(source: Path, arguments: list[str], **options: Any) -> subprocess.CompletedProcess[str]:
+    environment = os.environ | {"SIMULATED_SOURCE": "1", "PYTHONPATH": str(source.resolve() / "operator")}
+    command = [sys.executable, "-m", "tests.simulation", *arguments]
+    return subprocess.run(command, env=environment, check=False, text=True, **options)
+
+
+def _try_faults(options: argparse.Namespace) -> int:
+    print("| fault | with it |\n|---|---|", flush=True)
+    unnoticed, seeds = 0, ",".join(map(str, options.seeds or FIXED))
+    for fault in sabotage.FAULTS:
+        with tempfile.TemporaryDirectory() as folder:
+            sabotage.source_with(fault, Path(folder))
+            arguments = ["--source", folder, "--seeds", seeds, "--first", "--jobs", str(options.jobs)]
+            lines = _run_with(Path(folder), arguments, stdout=subprocess.PIPE).stdout.splitlines()
+        result = next((each for each in lines if each.startswith("seed ")), None)
+        unnoticed += result is None
+        print(f"| {fault.effect} | {result or 'NOT NOTICED'} |", flush=True)
+    return int(bool(unnoticed))
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ from datetime import timedelta
 from lockflight.connector.importer import IMPORT_INTERVAL
 from lockflight.policy.backup.orders import State
 from lockflight.workflow.gather.selftest import check_everything
+from tests.fakes import FakeHelm
 from tests.simulation.judge.model import FINAL, PRODUCTION, Release
 from tests.simulation.memory import MemoryStage
 from tests.simulation.people import People
@@ -128,6 +129,25 @@ class Events(People):
         target.changed_by_hand.add("app")
         await stage.compare()
         return f"somebody {'runs helm upgrade for' if helm else 'scales'} app in {place} by hand"
+
+    async def roll_back_by_hand(self) -> str | None:
+        """While a release is being verified."""
+        await self.up_to_date()
+        stage, model = self.stage, self.model
+        promotion = next((each for each in model.executing(PRODUCTION) if each.phase == "Verifying"), None)
+        if promotion is None or promotion.action != "Deploy" or model.rules.deployer != "Helm":
+            return None
+        place = [*promotion.starts][-1]
+        helm, target, address, name = stage.world.helm, model.targets[place], stage.address(place), f"{stage.stack}-app"
+        history = helm.history(address, name)
+        earlier = [each for each in history if (each.values or {}).get("greeting") == target.last_verified]
+        if not earlier or target.last_verified == promotion.version or target.irreversible or helm._failures:
+            return None
+        await FakeHelm.rollback(helm, address, name, earlier[-1].revision.revision, timedelta(minutes=1))
+        model.anything_by_hand, target.runs = True, await stage.runs(place)
+        target.changed_by_hand.add("app")
+        target.replaced_by_hand = True
+        return f"somebody runs helm rollback for app in {place} by hand"
 
     async def back_up(self) -> str:
         await self.up_to_date()

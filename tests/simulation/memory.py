@@ -1,14 +1,11 @@
 """The stage in memory, on which time passes, things break, and hubs are lost."""
 
-import asyncio
 import re
-import uuid
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from lockflight.api.kinds import BY_NAME, AnyObject
 from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.backup import orders
 from lockflight.policy.live.facts import ref_of
@@ -16,64 +13,28 @@ from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import HelmJob, Rendered
 from lockflight.workflow.audit.archive import Archiver
-from lockflight.workflow.audit.trail import AuditTrail, queue_unsealed
+from lockflight.workflow.audit.trail import AuditTrail
 from lockflight.workflow.backup.orders import BackupOrders
 from lockflight.workflow.live.compare import compare_targets
-from lockflight.workflow.runtime.keys import Key
-from tests.fakes import FakeArchive, FakeCluster, OtherCluster
+from tests.fakes import FakeArchive, OtherCluster
 from tests.fakes.helm import rendering
 from tests.fakes.manifests import FakeKey, FakeManifests
 from tests.fakes.tool_settings import FakeToolSettings
 from tests.kubeconfigs import kubeconfig, text
 from tests.simulation import reviews, tickets
+from tests.simulation.hub import HubStage, HubWorld
 from tests.simulation.judge import targets
 from tests.simulation.judge.model import LATENESS, PRODUCTION, UAT, Model, Place
-from tests.simulation.stage import Manifest, RestlessError, Stage
+from tests.simulation.stage import Manifest
 from tests.simulation.tools import Tools, outside_objects
-from tests.workflow.faults import Killed, Strike
+from tests.simulation.witness import Witness
+from tests.workflow.faults import Killed
 from tests.workflow.process import Process
-from tests.workflow.world import ROOT, FakeWorld
+from tests.workflow.world import ROOT
 
 _READY = dict.fromkeys(("replicas", "updatedReplicas", "availableReplicas", "readyReplicas"), 1)
-_IDLE_TURNS = 400
-"""After so many turns of the event loop, a reconciliation is taken to be asleep."""
-_MAX_ROUNDS = 20
 _MAX_STOPS = 6
 """How often the operator gets to work during one wait. It makes up for the measurements that it misses."""
-
-
-class _Hub(FakeCluster):
-    """Has the same UIDs in every run, parses each state once, and knows what the watches have not reported yet."""
-
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        self.unreported: dict[tuple[str, str, str], None] = {}
-        self._states: dict[str, AnyObject] = {}
-
-    def put(self, obj: Any) -> AnyObject:
-        uid = obj["metadata"].get("uid") or str(uuid.UUID(int=next(self._versions)))
-        return super().put({**obj, "metadata": {**obj["metadata"], "uid": uid}})
-
-    def break_raw(self, raw: Mapping[str, Any]) -> None:
-        super().break_raw({**raw, "metadata": {**raw["metadata"], "resourceVersion": str(next(self._versions))}})
-
-    def everything(self) -> tuple[AnyObject, ...]:
-        return tuple(self._parsed(raw) for key, raw in self._objects.items() if key[0] != "AuditRecord")
-
-    def _parsed(self, raw: Mapping[str, Any]) -> AnyObject:
-        metadata = raw["metadata"]
-        if (state := self._states.get(metadata["resourceVersion"])) is None:
-            state = self._states[metadata["resourceVersion"]] = BY_NAME[raw["kind"]].model.model_validate(raw)
-            if raw["kind"] != "AuditRecord":
-                self.unreported[raw["kind"], metadata["namespace"], metadata["name"]] = None
-        return state
-
-
-class _Unmeasured:
-    """In place of the operator's own metrics."""
-
-    def __getattr__(self, name: str) -> Callable[..., None]:
-        return lambda *_arguments, **_labels: None
 
 
 def _render(job: HelmJob) -> Rendered:
@@ -85,16 +46,13 @@ def _render(job: HelmJob) -> Rendered:
     deployment["metadata"]["annotations"] |= {"version": job.values["greeting"], "fails": str("failHook" in job.values)}
     claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": job.helm_release}, "spec": {}}
     more = outside_objects(job.helm_release) if job.by_tool and job.helm_release.endswith("-app") else ()
-    return Rendered((deployment, *([claim] if "claim" in job.values else []), *more))
+    return Rendered((deployment, *([claim] if "claim" in job.values else []), *more, *job.values.get("objects", ())))
 
 
-class _World(FakeWorld):
+class _World(HubWorld):
     def __init__(self) -> None:
         super().__init__()
-        self.cluster = self.clusters._hub = _Hub(self.clock)
-        self.cluster.reach = self.clusters.reach
         self.helm._render = _render
-        self.metrics = _Unmeasured()
 
     def start(self) -> Process:
         process = super().start()
@@ -107,13 +65,12 @@ class _World(FakeWorld):
         return process
 
 
-class MemoryStage(Stage):
+class MemoryStage(HubStage):
     world: _World
 
     def __init__(self, model: Model) -> None:
-        super().__init__(_World(), model)
+        super().__init__(_World(), model, Witness)
         world = self.world
-        self.cluster, self.objects = world.cluster, world.cluster._objects
         self.cluster.lives = self._live
         self.tools = Tools(world.helm, world.faults.around, self._apply_by_tool, self.witness)
         self.tool_settings = FakeToolSettings()
@@ -130,27 +87,9 @@ class MemoryStage(Stage):
         self._new_process()
         self._listen()
 
-    # The API server
-
-    async def write(self, manifest: Manifest) -> None:
-        self.cluster.put(manifest)
-
-    async def append(self, manifest: Manifest, field: str, entry: Manifest) -> None:
-        status = manifest.get("status", {})
-        self.cluster.put(manifest | {"status": status | {field: [*status.get(field, ()), entry]}})
-
     def delete(self, manifest: Manifest) -> None:
-        key = manifest["kind"], manifest["metadata"]["namespace"], manifest["metadata"]["name"]
-        self.cluster.delete(*key)
-        self.cluster.unreported[key] = None
+        super().delete(manifest)
         self._connector = tickets.Connector(self.cluster, self.world.clock, self.tickets)
-
-    async def request(self, what: str, call: Callable[[], Awaitable[Any]]) -> Any:
-        return await self.world.faults.around(what, call)
-
-    def dies_before_next_write(self) -> bool:
-        faults = self.world.faults
-        return faults.strike == Strike(len(faults.calls) + 1, "before")
 
     # The clusters
 
@@ -230,69 +169,11 @@ class MemoryStage(Stage):
         self.git.restart(self.cluster, self.world.clock)
         self._connector = tickets.Connector(self.cluster, self.world.clock, self.tickets)
 
-    def _listen(self) -> None:
-        process = self.world.process
-        for address, namespace in self.cluster.namespaces.items():
-            if "/" not in address:
-                process.store.put_namespace(namespace)
-        process.list_objects(self.cluster.everything())
-        self.cluster.unreported.clear()
-        process.listen()
-
-    def _watch(self) -> None:
-        store, unreported = self.world.process.store, self.cluster.unreported
-        for key in list(unreported):
-            if key in self.objects:
-                store.put(self.cluster._parsed(self.objects[key]))
-            else:
-                store.remove(Key(*key))
-        unreported.clear()
-
-    async def reconcile(self, key: Key) -> None:
-        await self._awake(super().reconcile(key))
-        self._watch()
-
-    async def _awake(self, work: Awaitable[None]) -> None:
-        """Run ``work``, and move the clock whenever it sleeps."""
-        task, clock = asyncio.ensure_future(work), self.world.clock
-        while True:
-            for _ in range(_IDLE_TURNS):
-                await asyncio.sleep(0)
-                if task.done():
-                    return task.result()
-            if not clock.sleepers:
-                task.cancel()
-                msg = f"{self.witness.key} waits for something that never comes"
-                raise RestlessError(msg)
-            clock.move_to(min(until for until, woken in clock._sleepers if not woken.done()))
-
-    async def settle(self) -> None:
-        """If the operator is killed, it stays down until the next call."""
-        try:
-            if not self.is_running:
-                self.is_running = True
-                self._new_process()
-                self._listen()
-                await queue_unsealed(self.world.process.deps, self.world.process.add)
-            for _ in range(_MAX_ROUNDS):
-                self._watch()
-                await self.work()
-                if self.model.rules.tickets:
-                    await self._connector.run()
-                if self.model.rules.reviews:
-                    await self.git.read(list(self.all("Release")))
-                if not self.cluster.unreported:
-                    return
-            msg = "the operator and the connector keep each other busy"
-            raise RestlessError(msg)
-        except Killed:
-            self._killed()
-        finally:
-            self.cluster.requests.clear()
-
-    def _killed(self) -> None:
-        self.is_running = False
-        self.log.append(f"    the operator is killed at: {self.world.faults.calls[-1]}")
+    async def _others_work(self) -> None:
+        if self.model.rules.tickets:
+            await self._connector.run()
+        if self.model.rules.reviews:
+            await self.git.read(list(self.all("Release")))
 
     async def compare(self) -> None:
         """Look for drift, as the operator does every minute."""
@@ -352,7 +233,3 @@ class MemoryStage(Stage):
 
     async def restore(self) -> orders.Answer:
         return await self._order(orders.RESTORE_ORDER, orders.RESTORE_ANSWER, restoring=True)
-
-    def records(self) -> list[Any]:
-        stored = sorted(key for key in self.objects if key[0] == "AuditRecord")
-        return [self.cluster._parsed(self.objects[key]) for key in stored]

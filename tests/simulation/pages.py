@@ -22,10 +22,10 @@ from lockflight.web.visit import Site
 from tests.fakes.clock import START
 from tests.fakes.kube_api import FakeUser, KubeApi
 from tests.simulation.history import History, Step
-from tests.simulation.judge.model import PRODUCTION
+from tests.simulation.judge.model import PRODUCTION, Rules
 from tests.simulation.judge.pages import Pages, check_pages
+from tests.simulation.sorts import Seed
 from tests.simulation.stage import Manifest, Stage
-from tests.simulation.stories import history_of
 from tests.unit.web.conftest import kubeconfig_for
 from tests.workflow.world import ROOT
 
@@ -35,9 +35,11 @@ _TRAINS = {"timeZone": "UTC", "sprint": {"start": "2026-08-03", "length": "2w"}}
 _DELIVERY_PERIOD = timedelta(days=29)
 
 
-def history_with_pages(seed: int) -> History:
+def history_with_pages(seed: Seed) -> History:
     """The history of a seed with the comparison. Another release at the very end would cover up what happened."""
-    history = history_of(seed)
+    history = seed.history()
+    if not isinstance(history.rules, Rules):
+        return history
     steps = (Step("recover") if step.arguments.get("then") == "release" else step for step in history.steps)
     return History(history.rules, tuple(steps), compare_pages)
 

@@ -138,7 +138,7 @@ class People:
 
     async def sign(self, version: str) -> str | None:
         facts, manifest = self.model.releases.get(version), self._release(version)
-        if facts is None or manifest is None or facts.is_signed:
+        if facts is None or manifest is None or facts.is_signed or not self.model.rules.signatures:
             return None
         facts.is_signed = True
         signatures.sign(self.stage.world, manifest["spec"], facts)
@@ -210,6 +210,8 @@ class People:
         )
         release = self.model.releases[facts.version]
         release.sign_off, release.sign_off_at = word, self.model.moment()
+        if word == "Rejected":
+            release.set_back_at = release.last_failure_at = release.sign_off_at
         return f"quinn {_VERBS[word]} {facts.version} in UAT"
 
     # Changes
@@ -336,8 +338,9 @@ class People:
         facts.decisions.append(
             Decision(person, role, word, model.moment(), self.stage.now(), *seen, in_ticket, condition)
         )
-        if not facts.removes and not facts.uses and person not in starts.NOT_INDEPENDENT:
-            release.rejected_at = model.moment() if word == "Rejected" else 0
+        is_entitled = person not in (*starts.NOT_INDEPENDENT, *facts.editors, *model.leavers)
+        if word == "Rejected" and is_entitled and not facts.removes and not facts.uses:
+            release.set_back_at = release.last_failure_at = model.moment()
         where = " in the ticket" if in_ticket else ""
         return f"{person} {_VERBS[word]} {change} as {role}{where}" + (", only after the backup" if condition else "")
 

@@ -16,20 +16,20 @@ from lockflight.insight.population import RecordedChange, recorded_changes
 from lockflight.insight.views import board
 from lockflight.insight.views.audit import Scope
 from lockflight.policy.audit.chain import verify_records
+from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.delivery import recent_figures
 from lockflight.policy.record_comparison import ActualState, Deployed, compare
 from tests.simulation.judge import starts, statements
 from tests.simulation.judge.model import PRODUCTION, UAT
+from tests.simulation.reasons import Reason, closed_in, only_obstacle
 from tests.simulation.stage import Manifest, Stage
 from tests.workflow.world import ROOT
 
-CLOSE_WITH = {"Order": ("Artifacts",)}
-"""Gates that close whenever another does: a release that has not passed upstream has no tested images."""
 _YEAR = timedelta(days=365)
 
 
-def read_status(stage: Stage) -> set[str]:
-    """Whenever the operator is at rest. Returns each gate without which a promotion would start."""
+def read_status(stage: Stage) -> set[Reason]:
+    """Whenever the operator is at rest. Returns each reason that alone stops a promotion, and rightly so."""
     _read_debts(stage)
     _read_targets(stage)
     model, closed_alone = stage.model, set()
@@ -37,11 +37,13 @@ def read_status(stage: Stage) -> set[str]:
         if promotion.environment == PRODUCTION and promotion.phase in ("Waiting", "OnHold", "Rejected"):
             status = stage.status("Promotion", promotion.name)
             closed = {g["name"]: g["message"] for g in status.get("gates", ()) if g["outcome"] in ("Waiting", "Denied")}
-            closed_alone.update(gate for gate in closed if closed.keys() <= {gate, *CLOSE_WITH.get(gate, ())})
-            if closed:
-                starts.waits(model, promotion, stage.now())
+            if closed and starts.waits(model, promotion, stage.now()):
+                closed_alone |= only_obstacle(status)
             if closed and promotion.phase != "Rejected":
-                statements.check_waiting(model, promotion, closed, stage.now())
+                # A ticket is only read again once nothing else is in the way.
+                is_due = Reason("Ticket", "TicketReadingDue") in closed_in(status)
+                others = {gate: why for gate, why in closed.items() if not (gate == "Ticket" and is_due)}
+                statements.check_waiting(model, promotion, others, stage.now())
     return closed_alone
 
 
@@ -63,8 +65,10 @@ def _read_targets(stage: Stage) -> None:
             text = cell.text if (cell := cells.get((stage.stack, environment))) else ""
             for place in model.rules.places(environment):
                 target = _shown(stage, shown.get(stage.address(place)), text)
+                is_unknown = not target and bool(status.get("unknownTargets"))
+                drifted = {each["namespace"] for each in status.get("drift", ()) if each["state"] == "Drifted"}
                 statements.check_shown(
-                    model, place, target, is_unknown=not target and bool(status.get("unknownTargets"))
+                    model, place, target, is_unknown=is_unknown, has_drifted=stage.address(place) in drifted
                 )
 
 
@@ -106,8 +110,8 @@ async def read_reports(stage: Stage) -> None:
     }
     statements.check_exceptions(model, exceptions)
 
-    by_name = ({each.metadata.name: each for each in kind} for kind in (releases, changes))
-    figures = recent_figures(promotions, *by_name, [PRODUCTION], now)[-1].figures
+    history = DeliveryRecords(each.spec for each in records).history(promotions, releases, changes)
+    figures = recent_figures(history.promotions, history.releases, history.changes, [PRODUCTION], now)[-1].figures
     failures = round((figures.failure_ratio or 0) * figures.deployments)
     statements.check_figures(model, statements.Figures(figures.deployments, failures, figures.recovery_time))
 

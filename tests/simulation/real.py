@@ -10,6 +10,7 @@ from lockflight.api.kinds import BY_NAME
 from tests.simulation.history import History, Step
 from tests.simulation.judge.model import Model, Place, Rules
 from tests.simulation.stage import Manifest, Stage
+from tests.simulation.witness import Witness
 from tests.workflow.world import RealWorld
 
 _PORTABLE = (
@@ -35,7 +36,7 @@ class RealStage(Stage):
     world: RealWorld
 
     def __init__(self, world: RealWorld, model: Model) -> None:
-        super().__init__(world, model)
+        super().__init__(world, model, Witness)
         self.objects = {}
         self.witness.attach(world.process)
 

@@ -1,20 +1,37 @@
 """The end of a history: the trouble is over, and people do what the messages ask. Invariants 11 to 13."""
 
 import re
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Mapping
+from typing import Any
 
 from tests.simulation.judge.model import FINAL, PRODUCTION, UAT, order
-from tests.simulation.scans import Scanning
+from tests.simulation.mistakes import Mistaken
+from tests.simulation.readings import read_reports, read_status
+from tests.simulation.reasons import Reason
 from tests.simulation.stage import Manifest
 
 _ROUNDS = 5
 
 
-class Actions(Scanning):
+class Actions(Mistaken):
     """Everything that a step can be."""
+
+    def release_in(self, arguments: Mapping[str, Any]) -> str | None:
+        """The name of the release that a step is about."""
+        model = self.model
+        named = model.changes.get(arguments.get("change")) or model.promotions.get(arguments.get("promotion"))
+        version = arguments.get("version") or (named and named.version)
+        return f"{self.stage.stack}-{version}" if version else None
+
+    async def look(self) -> set[Reason]:
+        return read_status(self.stage)
+
+    async def look_back(self) -> None:
+        await read_reports(self.stage)
 
     async def recover(self, then: str = "") -> str:
         """``then`` is ``release`` or ``rollback``: what has to work afterwards."""
+        await self.give_up()
         await self._end_trouble()
         await self._let_work_end()
         if then:

@@ -4,9 +4,8 @@ import inspect
 from collections.abc import Iterator
 from dataclasses import fields, replace
 
-from tests.simulation.history import History, Outcome, Step, play
+from tests.simulation.history import History, Outcome, Step, actions_for, play
 from tests.simulation.judge.model import Finding
-from tests.simulation.recovery import Actions
 
 
 def shrink(history: History, outcome: Outcome, finding: Finding, max_plays: int = 150) -> tuple[History, Outcome]:
@@ -29,7 +28,7 @@ def _as_played(history: History, outcome: Outcome, finding: Finding) -> History:
     end = outcome.found_after.get(finding, len(history.steps))
     # The step that raised an error was not taken.
     is_cut_short = finding.invariant == 11 and finding not in outcome.found_after
-    last = outcome.taken[-1] if outcome.taken and is_cut_short else len(history.steps)
+    last = max(outcome.taken) if outcome.taken and is_cut_short else len(history.steps)
     steps = (step for n, step in enumerate(history.steps) if n < end and (n in outcome.taken or n > last))
     return replace(history, steps=tuple(steps))
 
@@ -42,7 +41,7 @@ def _simpler(history: History) -> Iterator[tuple[object, History]]:
         return replace(history, steps=tuple(step for step in steps if not any(step is each for each in dropped)))
 
     for step in reversed(steps):
-        if step.action in ("release", "recover"):
+        if step.action in ("release", "recover", "build", "follow_messages"):
             yield ("without", repr(step)), without(step)
     for each in fields(rules):
         if getattr(rules, each.name) != each.default:
@@ -51,10 +50,11 @@ def _simpler(history: History) -> Iterator[tuple[object, History]]:
         # Equal steps, such as waits, are told apart by what follows them.
         yield ("without", repr(steps[position : position + 2])), without(step)
     for position, step in enumerate(steps):
-        parameters = inspect.signature(getattr(Actions, step.action)).parameters
+        parameters = inspect.signature(getattr(actions_for(rules), step.action)).parameters
         optional = [
             n for n in step.arguments if n in parameters and parameters[n].default is not inspect.Parameter.empty
         ]
         plainer = [replace(step, arguments={k: v for k, v in step.arguments.items() if k != name}) for name in optional]
-        for each in (*plainer, *([replace(step, hurried=False)] if step.hurried else [])):
+        plainer += [replace(step, hurried=False, within="")] if step.hurried or step.within else []
+        for each in plainer:
             yield (repr(step), repr(each)), replace(history, steps=(*steps[:position], each, *steps[position + 1 :]))

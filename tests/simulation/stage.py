@@ -8,8 +8,8 @@ from typing import Any
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION, EDITORS_ANNOTATION
 from lockflight.workflow.runtime.keys import Key
-from tests.simulation.judge.model import Model, Place
-from tests.simulation.witness import Witness
+from tests.simulation.judge.model import Place
+from tests.simulation.witness import Onlooker
 from tests.workflow.world import ProcessWorld
 
 Manifest = dict[str, Any]
@@ -29,12 +29,15 @@ class Stage(ABC):
     objects: Mapping[tuple[str, str, str], Manifest]
     """By kind, namespace, and name. Only to be read."""
 
-    def __init__(self, world: ProcessWorld, model: Model) -> None:
+    def __init__(self, world: ProcessWorld, model: Any, witness: Callable[["Stage"], Onlooker]) -> None:
         self.world, self.model, self.stack = world, model, world.stack
         self.log: list[str] = []
-        self.witness = Witness(self)
+        self.witness = witness(self)
         self.is_running = True
         self.passes = 0
+        self.interruptions: list[tuple[str, Callable[[], Awaitable[None]]]] = []
+        """Steps that wait for a promotion to be in the middle of that phase."""
+        self.is_interrupted = False
 
     @abstractmethod
     async def write(self, manifest: Manifest) -> None:
@@ -45,16 +48,19 @@ class Stage(ABC):
         """Add an entry to a list in the status."""
 
     @abstractmethod
-    async def create_namespace(self, place: Place, tier: str) -> None:
-        """A target namespace."""
-
-    @abstractmethod
-    async def runs(self, place: Place) -> dict[str, str]:
-        """The version of each component that is there."""
-
-    @abstractmethod
     async def settle(self) -> None:
         """Let the operator work until nothing is due."""
+
+    async def interrupt(self, phase: str) -> None:
+        """People act while the operator waits for Helm or a test."""
+        due = [take for when, take in self.interruptions if when == phase]
+        self.interruptions = [(when, take) for when, take in self.interruptions if when != phase]
+        self.is_interrupted = True
+        try:
+            for take in due:
+                await take()
+        finally:
+            self.is_interrupted = False
 
     async def request(self, what: str, call: Callable[[], Awaitable[Any]]) -> Any:
         """Every write of the operator to the hub passes through here."""

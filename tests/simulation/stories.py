@@ -20,12 +20,12 @@ from tests.simulation.scans import with_scans
 LENGTH = 16
 """No further story begins after so many steps."""
 _HOUR, _DAY = 60, 24 * 60
-_BYPASS = ("Soak", "Cadence", "ChangeWindow", "ReviewDebt", "SignOffs", "Evidence", "Ticket", "Metrics")
+BYPASS = ("Soak", "Cadence", "ChangeWindow", "ReviewDebt", "SignOffs", "Evidence", "Ticket", "Metrics")
 _REGIONS = ("eu", "us")
 
 
 def history_of(seed: int) -> History:
-    history, chance = _Author(seed).write(), random.Random(f"scans {seed}")  # noqa: S311 - it has to be repeatable
+    history, chance = Author(seed).write(), random.Random(f"scans {seed}")  # noqa: S311 - it has to be repeatable
     return with_scans(history, chance) if chance.random() < 0.1 else history
 
 
@@ -42,11 +42,12 @@ def _with_reviews(rules: Rules, seed: int) -> Rules:
     return replace(rules, reviews=True) if random.Random(f"reviews {seed}").random() < 0.1 else rules  # noqa: S311
 
 
-class _Author:
-    def __init__(self, seed: int) -> None:
+class Author:
+    def __init__(self, seed: int, theme: Callable[["Author"], None] | None = None, rules: Rules | None = None) -> None:
         self.random = random.Random(seed)  # noqa: S311 - it has to be repeatable
-        self.theme, needs = THEMES[seed % len(THEMES)]
-        self.rules = self.first_rules = _with_reviews(_with_signatures(replace(self._rules(), **needs), seed), seed)
+        self.theme, needs = (theme, {}) if theme else THEMES[seed % len(THEMES)]
+        rules = rules or _with_reviews(_with_signatures(replace(self._rules(), **needs), seed), seed)
+        self.rules = self.first_rules = rules
         self.components = self.pick(("app",), ("app", "web"))
         self.ending = self.pick("", "", "release", "rollback")
         self.steps: list[Step] = []
@@ -77,7 +78,7 @@ class _Author:
             standard_changes=self.chance(0.2),
             quorum=self.pick(1, 1, 1, 2),
             emergency_role=self.pick("ecab", "ecab", "cab"),
-            bypass=tuple(each for each in _BYPASS if self.chance(0.5)),
+            bypass=tuple(each for each in BYPASS if self.chance(0.5)),
             smoke_test=self.chance(0.5),
             metrics=self.chance(0.25),
             watch=self.chance(0.25),
@@ -703,93 +704,93 @@ class _Author:
 
 def _theme(
     story: Callable[..., None], *arguments: str, **needs: Any
-) -> tuple[Callable[[_Author], None], dict[str, Any]]:
+) -> tuple[Callable[[Author], None], dict[str, Any]]:
     return lambda author: story(author, *arguments), needs
 
 
 THEMES = (
-    _theme(_Author.refused, standard_changes=True),
-    _theme(_Author.refused, "release", "recreate", uat=False),
-    _theme(_Author.refused, "scan"),
-    _theme(_Author.refused, "reject", "Standard", standard_changes=True),
-    _theme(_Author.spoiled),
-    _theme(_Author.spoiled, tickets=True),
-    _theme(_Author.improper_approvers, quorum=2),
-    _theme(_Author.conditional, quorum=1),
-    _theme(_Author.flawed, "branch", "data", "requires", uat=False),
-    _theme(_Author.flawed, "image", "evidence", uat=True, soak=False, metrics=False),
-    _theme(_Author.closed_gate, "drift"),
-    _theme(_Author.closed_gate, "rights"),
-    _theme(_Author.closed_gate, "access"),
-    _theme(_Author.closed_gate, "policies"),
-    _theme(_Author.paperwork),
-    _theme(_Author.ship, lead_time=True),
-    _theme(_Author.edited_rules, governed=True),
-    _theme(_Author.edited_rules, "watch"),
-    _theme(_Author.short_cut, uat=True, soak=True),
-    _theme(_Author.migration, smoke_test=True),
-    _theme(_Author.failure_over_unverified, metrics=True),
-    _theme(_Author.failed_watch, watch=True, standard_changes=True),
-    _theme(_Author.emergency),
-    _theme(_Author.emergency, tickets=True),
-    _theme(_Author.overdue),
-    _theme(_Author.unapproved_emergency, uat=True, metrics=True),
-    _theme(_Author.overtaking, "Emergency", metrics=True, uat=False),
-    _theme(_Author.between_clusters, clusters=_REGIONS),
-    _theme(_Author.between_clusters, clusters=_REGIONS, watch=True),
-    _theme(_Author.other_components),
-    _theme(_Author.removal),
-    _theme(_Author.lost_hub),
-    _theme(_Author.lost_hub, "release", clusters=("eu",)),
-    _theme(_Author.crashing),
-    _theme(_Author.standard, standard_changes=True),
-    _theme(_Author.reviewed),
-    _theme(_Author.override),
-    _theme(_Author.downgrade),
-    _theme(_Author.refused, "ticket", "nothing", tickets=True),
-    _theme(_Author.migration, smoke_test=True, clusters=_REGIONS),
-    _theme(_Author.overtaking, "Normal", metrics=True, uat=False),
-    _theme(_Author.short_cut, "unsoaked", uat=True, soak=True, watch=False, clusters=()),
-    _theme(_Author.short_cut, "unsigned", uat=True, soak=False),
-    _theme(_Author.beyond_the_pattern, standard_changes=True),
-    _theme(_Author.held_after_rollback),
-    _theme(_Author.aborted, metrics=True),
-    _theme(_Author.refused, "freeze", "edit"),
-    _theme(_Author.refused, "scan", "recreate", uat=False),
-    _theme(_Author.short_cut, "taken back", uat=True, soak=False),
-    _theme(_Author.lost_hub, "scan"),
-    _theme(_Author.lost_hub, "reject"),
-    _theme(_Author.lost_hub, "freeze"),
-    _theme(_Author.other_components, smoke_test=True),
-    _theme(_Author.other_components, deployer="ArgoCD"),
-    _theme(_Author.overtaking, "Emergency", metrics=True, clusters=_REGIONS),
-    _theme(_Author.overtaking, "Emergency", metrics=True, deployer="Flux"),
-    _theme(_Author.between_clusters, clusters=_REGIONS, watch=True, metrics=True),
-    _theme(_Author.migration, smoke_test=True, watch=True),
-    _theme(_Author.crashing, deployer="ArgoCD"),
-    _theme(_Author.crashing, clusters=_REGIONS),
-    _theme(_Author.ship, clusters=_REGIONS, deployer="CentralArgoCD"),
-    _theme(_Author.crashing, clusters=("eu",), deployer="CentralArgoCD"),
-    _theme(_Author.rejected_after_an_attempt, quorum=1),
-    _theme(_Author.recreated_change, standard_changes=True),
-    _theme(_Author.reviewed_too_early),
-    _theme(_Author.edited_rules, "soak_metrics", uat=True, soak=True),
-    _theme(_Author.dropped_claim, deployer="Helm"),
-    _theme(_Author.ship, governed=True, tickets=True, clusters=_REGIONS, uat=True, standard_changes=True),
-    _theme(_Author.closed_gate, "server", deployer="ArgoCD"),
-    _theme(_Author.signed_late, "Normal", signatures=True),
-    _theme(_Author.signed_late, "Emergency", signatures=True),
-    _theme(_Author.unreviewed, "Normal", reviews=True),
-    _theme(_Author.unreviewed, "Emergency", reviews=True),
+    _theme(Author.refused, standard_changes=True),
+    _theme(Author.refused, "release", "recreate", uat=False),
+    _theme(Author.refused, "scan"),
+    _theme(Author.refused, "reject", "Standard", standard_changes=True),
+    _theme(Author.spoiled),
+    _theme(Author.spoiled, tickets=True),
+    _theme(Author.improper_approvers, quorum=2),
+    _theme(Author.conditional, quorum=1),
+    _theme(Author.flawed, "branch", "data", "requires", uat=False),
+    _theme(Author.flawed, "image", "evidence", uat=True, soak=False, metrics=False),
+    _theme(Author.closed_gate, "drift"),
+    _theme(Author.closed_gate, "rights"),
+    _theme(Author.closed_gate, "access"),
+    _theme(Author.closed_gate, "policies"),
+    _theme(Author.paperwork),
+    _theme(Author.ship, lead_time=True),
+    _theme(Author.edited_rules, governed=True),
+    _theme(Author.edited_rules, "watch"),
+    _theme(Author.short_cut, uat=True, soak=True),
+    _theme(Author.migration, smoke_test=True),
+    _theme(Author.failure_over_unverified, metrics=True),
+    _theme(Author.failed_watch, watch=True, standard_changes=True),
+    _theme(Author.emergency),
+    _theme(Author.emergency, tickets=True),
+    _theme(Author.overdue),
+    _theme(Author.unapproved_emergency, uat=True, metrics=True),
+    _theme(Author.overtaking, "Emergency", metrics=True, uat=False),
+    _theme(Author.between_clusters, clusters=_REGIONS),
+    _theme(Author.between_clusters, clusters=_REGIONS, watch=True),
+    _theme(Author.other_components),
+    _theme(Author.removal),
+    _theme(Author.lost_hub),
+    _theme(Author.lost_hub, "release", clusters=("eu",)),
+    _theme(Author.crashing),
+    _theme(Author.standard, standard_changes=True),
+    _theme(Author.reviewed),
+    _theme(Author.override),
+    _theme(Author.downgrade),
+    _theme(Author.refused, "ticket", "nothing", tickets=True),
+    _theme(Author.migration, smoke_test=True, clusters=_REGIONS),
+    _theme(Author.overtaking, "Normal", metrics=True, uat=False),
+    _theme(Author.short_cut, "unsoaked", uat=True, soak=True, watch=False, clusters=()),
+    _theme(Author.short_cut, "unsigned", uat=True, soak=False),
+    _theme(Author.beyond_the_pattern, standard_changes=True),
+    _theme(Author.held_after_rollback),
+    _theme(Author.aborted, metrics=True),
+    _theme(Author.refused, "freeze", "edit"),
+    _theme(Author.refused, "scan", "recreate", uat=False),
+    _theme(Author.short_cut, "taken back", uat=True, soak=False),
+    _theme(Author.lost_hub, "scan"),
+    _theme(Author.lost_hub, "reject"),
+    _theme(Author.lost_hub, "freeze"),
+    _theme(Author.other_components, smoke_test=True),
+    _theme(Author.other_components, deployer="ArgoCD"),
+    _theme(Author.overtaking, "Emergency", metrics=True, clusters=_REGIONS),
+    _theme(Author.overtaking, "Emergency", metrics=True, deployer="Flux"),
+    _theme(Author.between_clusters, clusters=_REGIONS, watch=True, metrics=True),
+    _theme(Author.migration, smoke_test=True, watch=True),
+    _theme(Author.crashing, deployer="ArgoCD"),
+    _theme(Author.crashing, clusters=_REGIONS),
+    _theme(Author.ship, clusters=_REGIONS, deployer="CentralArgoCD"),
+    _theme(Author.crashing, clusters=("eu",), deployer="CentralArgoCD"),
+    _theme(Author.rejected_after_an_attempt, quorum=1),
+    _theme(Author.recreated_change, standard_changes=True),
+    _theme(Author.reviewed_too_early),
+    _theme(Author.edited_rules, "soak_metrics", uat=True, soak=True),
+    _theme(Author.dropped_claim, deployer="Helm"),
+    _theme(Author.ship, governed=True, tickets=True, clusters=_REGIONS, uat=True, standard_changes=True),
+    _theme(Author.closed_gate, "server", deployer="ArgoCD"),
+    _theme(Author.signed_late, "Normal", signatures=True),
+    _theme(Author.signed_late, "Emergency", signatures=True),
+    _theme(Author.unreviewed, "Normal", reviews=True),
+    _theme(Author.unreviewed, "Emergency", reviews=True),
 )
 _SEQUELS = (
-    *(_Author.ship,) * 4,
-    *(_Author.try_again, _Author.back_out, _Author.roll_back, _Author.follow_up) * 2,
-    _Author.tidy_up,
-    _Author.time_passes,
-    _Author.twist,
-    _Author.removal,
-    _Author.refused,
-    _Author.lost_hub,
-    _Author.crashing,
+    *(Author.ship,) * 4,
+    *(Author.try_again, Author.back_out, Author.roll_back, Author.follow_up) * 2,
+    Author.tidy_up,
+    Author.time_passes,
+    Author.twist,
+    Author.removal,
+    Author.refused,
+    Author.lost_hub,
+    Author.crashing,
 )

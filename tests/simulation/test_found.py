@@ -39,6 +39,35 @@ BACKED_OUT_AFTER_THE_BACKUP = (
     step("restore"),
 )
 HISTORIES = {
+    "a rollback by hand while metrics are measured": (
+        Rules(metrics=True),
+        *shipped("1.0.0", "first"),
+        step("wait", minutes=3),
+        *shipped("1.1.0", "second"),
+        step("roll_back_by_hand"),
+        step("wait", minutes=5),
+    ),
+    "a release runs again in its watch period, after a later one has failed": (
+        Rules(watch=True, standard_changes=True),
+        *shipped("1.0.0", "first"),
+        step("wait", minutes=12),
+        step("release", version="1.0.1"),
+        step("change", name="patch", version="1.0.1", kind="Standard"),
+        step("promote", name="second", version="1.0.1", change="patch"),
+        step("fail", component="app"),
+        *shipped("1.1.0", "third"),
+        step("error_rate", value=0.5),
+        step("wait", minutes=26 * 60),
+    ),
+    "an emergency with a ticket comes while metrics are measured": (
+        Rules(tickets=True, metrics=True),
+        step("release", version="1.1.0"),
+        step("change", name="incident", version="1.1.0", kind="Emergency", strategy="Manual"),
+        step("approve", change="incident"),
+        step("wait", minutes=3),
+        *shipped("1.0.0", "first"),
+        step("promote", name="urgent", version="1.1.0", change="incident"),
+    ),
     "a ticket that an outsider approves, and then a member who leaves": (
         Rules(tickets=True),
         step("release", version="1.0.0"),

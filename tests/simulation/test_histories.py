@@ -2,50 +2,21 @@
 
 import ast
 import sys
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
 from tests.simulation import judge
-from tests.simulation.history import History, Step, play
+from tests.simulation.history import History, Outcome, Step, play
 from tests.simulation.judge.model import INVARIANTS, Finding, Rules
-from tests.simulation.sabotage import switched_off
-from tests.simulation.search import Summary, play_seeds
+from tests.simulation.never_alone import NEVER_ALONE
+from tests.simulation.reasons import Reason, all_reasons
+from tests.simulation.recovery import Actions
+from tests.simulation.sabotage import FAULTS, PROJECT, switched_off
+from tests.simulation.search import Played, Summary, play_seed, play_seeds
 from tests.simulation.shrinking import shrink
-
-SEEDS = (
-    1,
-    2,
-    3,
-    4,
-    6,
-    7,
-    10,
-    17,
-    19,
-    20,
-    21,
-    22,
-    23,
-    25,
-    26,
-    27,
-    28,
-    29,
-    30,
-    32,
-    33,
-    34,
-    35,
-    36,
-    44,
-    45,
-    47,
-    60,
-    70,
-    71,
-    129,
-)
+from tests.simulation.sorts import FIXED, SHARES, SORTS, Seed
 
 FROZEN = History(
     Rules(smoke_test=True),
@@ -61,18 +32,64 @@ FROZEN = History(
 )
 
 
-def test_the_invariants_hold_and_each_is_put_to_the_test():
+@pytest.fixture(scope="module")
+def summary():
     summary = Summary()
-    for played in play_seeds(SEEDS, jobs=1):
+    for played in play_seeds(FIXED, jobs=1):
         summary.add(played)
+    return summary
+
+
+def test_the_invariants_hold_and_each_is_put_to_the_test(summary):
     broken = [f"{finding}: python -m tests.simulation --seed {seeds[0]}" for finding, seeds in summary.seeds.items()]
     assert not broken, "\n".join(broken)
     assert summary.invariants.keys() == INVARIANTS.keys(), summary.table()
 
 
+def test_each_reason_is_the_only_obstacle_in_a_fixed_seed_or_the_list_says_why_not(summary):
+    listed = [reason for reasons in NEVER_ALONE.values() for reason in reasons]
+    assert sorted(all_reasons() - summary.reasons) == sorted(listed), "add a seed, or correct never_alone.py"
+    assert summary.reasons <= all_reasons()
+
+
+def test_the_report_names_the_pairs_of_action_and_phase_that_were_never_reached():
+    summary = Summary()
+    summary.add(play_seed(Seed("story", 0), lambda _: FROZEN))
+    missed = dict(line.removeprefix("- ").split(": ") for line in summary.gaps().splitlines() if line.startswith("- "))
+    assert "Deploying" in missed["every action"]
+    assert ["OnHold" in missed.get(each, "") for each in ("every action", "lift", "freeze")] == [False, False, True]
+
+
+def test_a_step_can_fall_between_two_components():
+    *steps, promote, _ = (each for each in FROZEN.steps if each.action != "freeze")
+    hold = Step("hold_release", {"version": "1.0.0"}, within="Deploying")
+    outcome = play(History(Rules(), (*steps, hold, promote)))
+    assert (outcome.findings, ("Deploying", "hold_release") in outcome.pairs) == ([], True)
+    assert [line for line in outcome.story if " sets " in line] == ["    p sets app to 1.0.0 in production"]
+
+
+def test_a_search_gives_each_sort_its_share_of_the_time():
+    summary, begun = Summary(), Counter()
+    for _ in range(4000):
+        begun[sort := summary.next_sort(begun)] += 1
+        summary.add(Played(Seed(sort, 0), Outcome(), 30 if sort == "long" else 1, Actions))
+    shares = {
+        sort: round(seconds / summary.seconds.total() * sum(SHARES.values()))
+        for sort, seconds in summary.seconds.items()
+    }
+    assert shares == SHARES
+    assert SHARES.keys() == SORTS.keys()
+
+
+@pytest.mark.parametrize("fault", FAULTS, ids=lambda fault: fault.effect)
+def test_each_fault_still_has_its_line(fault):
+    text = (PROJECT / "operator" / "lockflight" / fault.path).read_text()
+    assert fault.applied_to(text) != text
+
+
 def test_a_history_always_takes_the_same_course():
     first, second = play(FROZEN), play(FROZEN)
-    assert (first.findings, first.closed_alone) == ([], {"Freeze": 6})
+    assert (first.findings, first.closed_alone) == ([], {Reason("Freeze", "FreezeActive"): 6})
     assert (first.story, first.passes) == (second.story, second.passes)
 
 
@@ -91,7 +108,7 @@ def test_a_gate_that_is_switched_off_is_noticed_and_told_in_a_few_steps():
     ]
 
 
-@pytest.mark.parametrize("module", sorted(Path(judge.__file__).parent.glob("*.py")), ids=lambda path: path.name)
+@pytest.mark.parametrize("module", sorted(Path(judge.__file__).parent.rglob("*.py")), ids=lambda path: path.stem)
 def test_the_judge_imports_only_itself_and_the_standard_library(module):
     nodes = list(ast.walk(ast.parse(module.read_text())))
     imported = [alias.name for node in nodes if isinstance(node, ast.Import) for alias in node.names]

@@ -5,6 +5,7 @@ import pytest
 from tests.simulation.history import History, play
 from tests.simulation.judge.model import Rules
 from tests.simulation.pages import compare_pages, history_with_pages
+from tests.simulation.sorts import Seed
 from tests.simulation.test_found import promoted, shipped, step
 from tests.simulation.test_pages import ROLLED_BACK
 
@@ -58,5 +59,5 @@ def test_a_rollback_is_told(name):
 
 @pytest.mark.parametrize("seed", [19, 20, 22, 23, 27, 30, 31, 39])
 def test_the_pages_agree_with_the_judge(seed):
-    findings = play(history_with_pages(seed)).findings
+    findings = play(history_with_pages(Seed("story", seed))).findings
     assert not findings, f"python -m tests.simulation --pages --seed {seed}: {'; '.join(map(str, findings))}"

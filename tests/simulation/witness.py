@@ -1,7 +1,8 @@
 """Stands at the operator's ports, and tells the judge in plain values what passes through them."""
 
+from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -24,7 +25,7 @@ class Attempt:
     succeeded: bool = False
 
 
-class Witness:
+class Onlooker(ABC):
     def __init__(self, stage: "Stage") -> None:
         self.stage, self.model = stage, stage.model
         self.key: Key | None = None
@@ -39,7 +40,7 @@ class Witness:
         deps.audit = AuditTrail(deps.hub, deps.clock, deps.options.root_namespace)
 
     @property
-    def promotion(self) -> facts.Promotion | None:
+    def promotion(self) -> Any:
         """The one that is being reconciled."""
         return self.model.promotions.get(self.key.name) if self.key and self.key.kind == "Promotion" else None
 
@@ -49,8 +50,33 @@ class Witness:
         subject = spec.subject.name, spec.facts.get("namespace", "") if spec.subject.kind == "Promotion" else ""
         self._on_record.setdefault(subject, set()).add(spec.action.value)
 
+    @abstractmethod
     def written(self, obj: object) -> None:
         """The operator has written a status."""
+
+    @abstractmethod
+    def version_in(self, values: Mapping[str, Any]) -> str:
+        """The version to which these Helm values belong."""
+
+    @abstractmethod
+    def action(self, address: str, helm_release: str, version: str | None) -> AbstractAsyncContextManager[Attempt]:
+        """Around everything that changes a component."""
+
+    @abstractmethod
+    def tested(self, address: str, helm_release: str) -> None:
+        """A Helm test has passed."""
+
+
+class Witness(Onlooker):
+    def version_in(self, values: Mapping[str, Any]) -> str:
+        return values["greeting"]
+
+    def tested(self, address: str, helm_release: str) -> None:
+        if self.promotion is not None:
+            component = self.stage.without_stack(helm_release)
+            targets.tested(self.model, self.promotion, self.stage.place(address), component)
+
+    def written(self, obj: object) -> None:
         if isinstance(obj, Promotion):
             self._promotion_written(obj)
         elif isinstance(obj, ChangeRequest) and obj.status.phase == "Closed":
@@ -101,7 +127,6 @@ class Witness:
 
     @asynccontextmanager
     async def action(self, address: str, helm_release: str, version: str | None) -> AsyncIterator[Attempt]:
-        """Around everything that changes a component."""
         stage, promotion, attempt = self.stage, self.promotion, Attempt()
         place, component = stage.place(address), stage.without_stack(helm_release)
         subject = (promotion.name, address) if promotion else (place.environment, "")
@@ -126,7 +151,7 @@ class Witness:
 class _Port:
     """Passes on whatever it does not watch."""
 
-    def __init__(self, port: Any, witness: Witness) -> None:
+    def __init__(self, port: Any, witness: Onlooker) -> None:
         self._port, self._witness = port, witness
 
     def __getattr__(self, name: str) -> Any:
@@ -154,14 +179,15 @@ class _Hub(_Port):
 
 class _Helm(_Port):
     async def upgrade(self, job: HelmJob) -> HelmResult:
-        return await self._act(job.namespace, job.helm_release, job.values["greeting"], self._port.upgrade(job))
+        version = self._witness.version_in(job.values)
+        return await self._act(job.namespace, job.helm_release, version, self._port.upgrade(job))
 
     async def rollback(self, namespace: str, name: str, number: int, *arguments: Any, **options: Any) -> HelmResult:
         recorded = await self._port.recorded(namespace, name, number)
         call = self._port.rollback(namespace, name, number, *arguments, **options)
         if recorded is None:
             return await call
-        return await self._act(namespace, name, recorded.values["greeting"], call)
+        return await self._act(namespace, name, self._witness.version_in(recorded.values), call)
 
     async def uninstall(self, namespace: str, name: str, *arguments: Any, **options: Any) -> HelmResult:
         return await self._act(namespace, name, None, self._port.uninstall(namespace, name, *arguments, **options))
@@ -174,11 +200,12 @@ class _Helm(_Port):
         async with self._witness.action(namespace, name, version) as attempt:
             result = await call
             attempt.succeeded = result.outcome is HelmOutcome.SUCCEEDED
-            return result
+        await self._witness.stage.interrupt("Deploying")
+        return result
 
     async def test(self, namespace: str, name: str, *arguments: Any) -> HelmResult:
         result: HelmResult = await self._port.test(namespace, name, *arguments)
-        witness, stage = self._witness, self._witness.stage
-        if result.outcome is HelmOutcome.SUCCEEDED and witness.promotion is not None:
-            targets.tested(witness.model, witness.promotion, stage.place(namespace), stage.without_stack(name))
+        if result.outcome is HelmOutcome.SUCCEEDED:
+            self._witness.tested(namespace, name)
+        await self._witness.stage.interrupt("Verifying")
         return result

@@ -23,22 +23,25 @@ from tests.workflow.world import ROOT, FakeWorld
 
 HELM = str(helm.HELM)
 TESTS = frozenset({"regression", "performance", "security"})
+BERLIN = ("--time-zone", "Europe/Berlin", "--country", "DE")
 
 
 class Company(Bank):
     """A company that has applied its new process. Its CI reports every test as passed, except the ``unreported``."""
 
-    def __init__(self, folder: Path, now: str, *options: str, teams: Sequence[str] = ("payments",)) -> None:
+    def __init__(
+        self, folder: Path, now: str, *options: str, teams: Sequence[str] = ("payments",), place: Sequence[str] = BERLIN
+    ) -> None:
         FakeWorld.__init__(self)
-        self.folder, self.stack = folder, teams[0]
+        stacks = [team.partition("=")[0] for team in teams]
+        self.folder, self.stack = folder, stacks[0]
         self.unreported: set[str] = set()
         self.clock.move_to(datetime.fromisoformat(now).replace(tzinfo=UTC))
-        place = ("--time-zone", "Europe/Berlin", "--country", "DE")
         named = (f"--team={team}" for team in teams)
         self.process_command("init", *named, *place, *options, "--offline", "--helm", HELM)
         self.apply_text((folder / "rules.yaml").read_text())
-        for team in teams:
-            self.apply_text(_rendered_stack((folder / f"teams/{team}.yaml").read_text()))
+        for stack in stacks:
+            self.apply_text(_rendered_stack((folder / f"teams/{stack}.yaml").read_text()))
 
     @contextmanager
     def team(self, name: str) -> Iterator[None]:

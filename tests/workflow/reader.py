@@ -2,7 +2,7 @@
 
 import shlex
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from contextlib import aclosing
 from datetime import datetime
 
@@ -40,7 +40,7 @@ class Reader:
 
     async def obey(self, text: str) -> None:
         """Run all commands in a message, in their order."""
-        for _, line in _lines(text):
+        for _, line in recommended_in(text):
             await self._run(line)
 
     def forecast(self) -> datetime:
@@ -52,7 +52,7 @@ class Reader:
     async def _advice(self, question: str, asked: set[str]) -> AsyncIterator[str]:
         asked.add(question)
         self._answer = await self._company.run("jo", question)
-        for command, line in _lines(self._answer):
+        for command, line in recommended_in(self._answer):
             if command not in _EXPLAINING:
                 yield line
             elif line not in asked and self._release in line:
@@ -67,11 +67,11 @@ class Reader:
         self.ran[line] += 1
 
 
-def _lines(text: str) -> list[tuple[str, str]]:
-    """The name of each command, and its line with the placeholders filled in."""
-    lines = []
+def recommended_in(text: str, more: Mapping[str, str] | None = None) -> list[tuple[str, str]]:
+    """The name of each command, and its line with the placeholders filled in, also from ``more``."""
+    lines, typed = [], {**_TYPED, **(more or {})}
     for words in commands_in(text, ("payments",)):
         if words[:2] == ["lockflight", "-n"] and words[3] not in _LEFT_OUT:
             assert problem_of(words) is None, f"{shlex.join(words)}: {problem_of(words)}"
-            lines.append((words[3], shlex.join(PLACEHOLDER.sub(lambda found: _TYPED[found[0]], w) for w in words)))
+            lines.append((words[3], shlex.join(PLACEHOLDER.sub(lambda found: typed[found[0]], w) for w in words)))
     return lines

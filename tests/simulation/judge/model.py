@@ -22,6 +22,10 @@ INVARIANTS = {
     14: "only what the plan showed is removed",
     15: "a restore opens no gate",
     16: "no artifact has a secret, and no hook runs out of turn",
+    17: "live at the first time, as forecast",
+    18: "what waits for approval stops nothing urgent",
+    19: "recommended commands are accepted",
+    20: "deleting changes no verdict and no figure",
 }
 
 PRODUCTION, UAT = "production", "uat"
@@ -115,9 +119,11 @@ class Release:
     """Of a failure that stands."""
     watch_failed_at: int = 0
     last_failure_at: int = 0
-    """Of evidence or a watch period, even if it was replaced since."""
-    rejected_at: int = 0
-    """Of a rejection that no approval has followed."""
+    """Of what voids all earlier approvals: a failure, even if it was replaced since, a rejection, or a rollback."""
+    failed_deployments: list[tuple[int, "Change | None"]] = field(default_factory=list)
+    """Each voids the earlier approvals of all changes but the one that it has used."""
+    set_back_at: int = 0
+    """Of a rejection, a rollback, or a failed deployment, unless it was verified in production since."""
     sign_off: str = ""
     sign_off_at: int = 0
     runs_in_uat: list[Run] = field(default_factory=list)
@@ -235,6 +241,8 @@ class Promotion:
     ended: datetime | None = None
     is_lost: bool = False
     """Whether a restore has left it out."""
+    mistake: str = ""
+    """What was done wrong on purpose, so that it must not start."""
 
     @property
     def is_urgent(self) -> bool:
@@ -259,6 +267,8 @@ class Target:
     irreversible: set[str] = field(default_factory=set)
     """The versions whose irreversible component was begun here."""
     changed_by_hand: set[str] = field(default_factory=set)
+    replaced_by_hand: bool = False
+    """Whether somebody has put another release there."""
     last: Promotion | None = None
     """The last one that changed something."""
 
@@ -275,8 +285,29 @@ class Finding:
         return f"invariant {self.invariant} ({self.kind}): {self.message}"
 
 
-class Model:
+class Verdicts:
+    """What was put to the test in a history, and what was found."""
+
+    def __init__(self) -> None:
+        self.findings: list[Finding] = []
+        self.reached: set[tuple[int, str]] = set()
+        self._moments = itertools.count(1)
+
+    def moment(self) -> int:
+        """A number that orders events, also within one second."""
+        return next(self._moments)
+
+    def expect(self, invariant: int, kind: str, holds: object, otherwise: str) -> None:
+        """Note that a situation was reached, and a finding unless the invariant holds in it."""
+        self.reached.add((invariant, kind))
+        finding = Finding(invariant, kind, otherwise)
+        if not holds and finding not in self.findings:
+            self.findings.append(finding)
+
+
+class Model(Verdicts):
     def __init__(self, rules: Rules) -> None:
+        super().__init__()
         self.rules = rules
         self.rules_are_approved = not rules.governed
         self.edited_rules: Rules | None = None
@@ -301,20 +332,6 @@ class Model:
         self.commits: dict[str, Commit] = {}
         self.waivers: set[tuple[str, str]] = set()
         """Versions whose reviews were waived, each with the version after which the waiver begins."""
-        self.findings: list[Finding] = []
-        self.reached: set[tuple[int, str]] = set()
-        self._moments = itertools.count(1)
-
-    def moment(self) -> int:
-        """A number that orders events, also within one second."""
-        return next(self._moments)
-
-    def expect(self, invariant: int, kind: str, holds: object, otherwise: str) -> None:
-        """Note that a situation was reached, and a finding unless the invariant holds in it."""
-        self.reached.add((invariant, kind))
-        finding = Finding(invariant, kind, otherwise)
-        if not holds and finding not in self.findings:
-            self.findings.append(finding)
 
     def executing(self, environment: str | None = None) -> list[Promotion]:
         return [p for p in self.promotions.values() if p.phase in EXECUTING and environment in (None, p.environment)]

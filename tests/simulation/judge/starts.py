@@ -73,11 +73,13 @@ def started(
         change.uses.append(promotion)
 
 
-def waits(model: Model, promotion: Promotion, now: datetime) -> None:
-    """Count what rightly keeps a promotion from starting."""
+def waits(model: Model, promotion: Promotion, now: datetime) -> bool:
+    """Count what rightly keeps a promotion from starting. Returns whether anything does."""
     place = next((each for each in model.rules.places(PRODUCTION) if each not in promotion.starts), None)
-    for objection in objections(model, promotion, place, now) if place else ():
+    found = list(objections(model, promotion, place, now)) if place else []
+    for objection in found:
         _note(model, objection, promotion, has_started=False)
+    return bool(found)
 
 
 def continues(model: Model, promotion: Promotion, now: datetime) -> None:
@@ -95,6 +97,9 @@ def _note(model: Model, objection: Objection, promotion: Promotion, *, has_start
 def objections(model: Model, promotion: Promotion, place: Place, now: datetime) -> Iterator[Objection]:
     """Every reason why it must not start."""
     change = promotion.change
+    if promotion.mistake:
+        yield Objection(3, "a mistake", f"it has the mistake {promotion.mistake}")
+        return
     if change is None:
         yield Objection(1, "no change", "it has no change")
         return
@@ -153,7 +158,7 @@ def _is_current(model: Model, promotion: Promotion, decision: Decision) -> bool:
 
 def standing_approvals(model: Model, promotion: Promotion, now: datetime) -> list[Decision]:
     change = promotion.change
-    barred = {*NOT_INDEPENDENT, CODER, *change.editors}
+    barred = {*NOT_INDEPENDENT, *[CODER] * model.rules.reviews, *change.editors}
     return [
         each
         for each in _last_words(change)
@@ -198,10 +203,11 @@ def _not_permitted(model: Model, promotion: Promotion, change: Change, now: date
         return
     if any(each.condition_is_open for each in _last_words(change)):
         yield Objection(2, "condition", "nobody has confirmed the condition of an approval")
-    later = [each for each in standing if each.moment > release.last_failure_at]
+    voided_at = max([release.last_failure_at, *(at for at, used in release.failed_deployments if used is not change)])
+    later = [each for each in standing if each.moment > voided_at]
     if not _has_quorum(model, change, later) and not _goes_back(model, promotion):
-        message = f"{promotion.version} had a failure after it was approved"
-        yield Objection(2, "failure after the approval", message, release.last_failure_at)
+        message = f"{promotion.version} had a failure, a rejection, or a rollback after it was approved"
+        yield Objection(2, "failure after the approval", message, voided_at)
 
 
 def is_back_out(model: Model, promotion: Promotion, now: datetime) -> bool:
@@ -266,9 +272,20 @@ def _failures(model: Model, promotion: Promotion, change: Change) -> Iterator[Ob
     if change.type == "Standard" and release.watch_failed_at:
         message = f"{release.version} has failed its watch period, and no person has decided since"
         yield Objection(2, "standard change after a failed watch", message, release.watch_failed_at)
-    if change.type == "Standard" and release.rejected_at:
-        message = f"the board has rejected {release.version}, and no person has decided since"
-        yield Objection(2, "standard change after a rejection", message, release.rejected_at)
+    if change.type == "Standard":
+        yield from _noes_of_others(model, change)
+
+
+def _noes_of_others(model: Model, change: Change) -> Iterator[Objection]:
+    """What no standard change passes."""
+    release = model.releases[change.version]
+    if release.set_back_at and not any(use.phase in ("Failed", "RolledBack") for use in change.uses):
+        message = f"{release.version} was rejected, has failed, or was rolled back"
+        yield Objection(2, "standard change after a setback", message, release.set_back_at)
+    others = (each for each in model.changes.values() if each.version == change.version and each is not change)
+    for other in others:
+        if other.held_at and not (other.lost or other.removes):
+            yield Objection(2, "standard change beside a hold", f"{other.name} is on hold")
 
 
 def _freezes(model: Model, promotion: Promotion, change: Change, now: datetime) -> Iterator[Objection]:

@@ -43,12 +43,16 @@ class Figures(NamedTuple):
     recovery_time: timedelta | None
 
 
-def check_shown(model: Model, place: Place, shown: Shown | None, *, is_unknown: bool) -> None:
+def check_shown(model: Model, place: Place, shown: Shown | None, *, is_unknown: bool, has_drifted: bool) -> None:
     """Compare while nothing executes there. Only after a restore may it be shown as unknown."""
     target = model.targets[place]
     kind = "a mixed bundle" if len({*target.runs.values()}) > 1 else "what runs"
     if target.last is not None and target.last.is_lost:
         kind = "what was deployed after the backup"
+    if target.replaced_by_hand:
+        # Lockflight does not believe the labels of a revision that it has not made.
+        model.expect(8, "what was put there by hand", has_drifted, f"{place} runs {target.runs}, and shows no drift")
+        return
     if is_unknown:
         model.expect(8, kind, model.restored_at, f"{place} is shown as unknown, and runs {target.runs}")
         return
@@ -120,6 +124,10 @@ def _setback(model: Model, change: Change) -> str | None:
         return "it never succeeded"
     if own[-1].watch == "Failed" or (own[-1].watch == "Inconclusive" and not change.reviews):
         return f"its watch period is {own[-1].watch}"
+    later = [each for each in _started(model) if each.first_start.moment > own[-1].first_start.moment]
+    is_replaced = any(each.action == "Remove" or start.verified for each in later for start in each.starts.values())
+    if own[-1].watch == "Canceled" and not is_replaced and not change.reviews:
+        return "its watch period was canceled, and no other release took its place"
     rollback = _rollback_of(model, own[-1])
     return f"{rollback.name} has rolled it back" if rollback and rollback.phase == "Succeeded" else None
 
@@ -244,13 +252,14 @@ def _is_healthy_success(model: Model, promotion: Promotion) -> bool:
 def check_figures(model: Model, figures: Figures) -> None:
     """Ends that may count either way, such as an abort that left the release in place, widen the range."""
     deployments = [each for each in _started(model) if each.action == "Deploy"]
-    if model.lacks_promotions or not deployments:
+    if any(each.is_lost for each in model.promotions.values()) or not deployments:
         return
     failed = [each for each in deployments if _has_failed(model, each)]
     doubtful = [each for each in deployments if _went_wrong(each) or _was_undone(model, each) or each in failed]
     is_right = figures.deployments == len(deployments) and len(failed) <= figures.failures <= len(doubtful)
     message = f"{len(failed)} of {len(deployments)} deployments have failed, but it has {figures}"
-    model.expect(9, "failure rate", is_right, message)
+    invariant, kind = (20, "failure rate after deletions") if model.lacks_promotions else (9, "failure rate")
+    model.expect(invariant, kind, is_right, message)
     has_incidents = any(each.change and each.change.type == "Emergency" for each in _started(model))
     recovered = [each for each in doubtful if each.phase == "RolledBack" and model.targets[[*each.starts][-1]].runs]
     if doubtful and recovered == doubtful and deployments[0].phase == "Succeeded" and not has_incidents:

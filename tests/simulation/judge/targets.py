@@ -96,6 +96,7 @@ def after_action(
     if succeeded:
         target.half_applied.pop(component, None)
         target.changed_by_hand.discard(component)
+        target.replaced_by_hand &= bool(target.changed_by_hand)
     elif version is not None:
         target.half_applied[component] = version
     if not runs and target.last is not None and target.last.action == "Remove":
@@ -142,6 +143,8 @@ def verified(model: Model, promotion: Promotion, place: Place, now: datetime) ->
     target.verified.setdefault(release.version, model.moment())
     if place.environment == UAT:
         release.runs_in_uat.append(Run(now))
+    elif release.set_back_at < promotion.first_start.moment:
+        release.set_back_at = 0
 
 
 def _check_values(model: Model, promotion: Promotion, values: list[float], what: str) -> None:
@@ -170,10 +173,23 @@ def watched(model: Model, promotion: Promotion, state: str) -> None:
         release.watch_failed_at = 0
 
 
+def _note_setback(model: Model, promotion: Promotion, phase: str) -> None:
+    if not any(start.touched for start in promotion.starts.values()):
+        return
+    release, replaced = model.releases[promotion.version], promotion.first_start.replaces
+    if promotion.action == "Deploy" and phase in ("Failed", "RolledBack"):
+        release.failed_deployments.append((model.moment(), promotion.change))
+        release.set_back_at = model.moment() if promotion.environment == PRODUCTION else release.set_back_at
+    is_back = (promotion.action, promotion.environment, phase) == ("Rollback", PRODUCTION, "Succeeded")
+    if is_back and replaced and order(replaced) > order(promotion.version):
+        model.releases[replaced].set_back_at = model.releases[replaced].last_failure_at = model.moment()
+
+
 def entered(model: Model, promotion: Promotion, phase: str, now: datetime) -> None:
     """The operator has written a phase."""
     if promotion.phase != phase and phase in FINAL:
         promotion.ended = now
+        _note_setback(model, promotion, phase)
         is_overtaken = any(each.is_urgent and each.phase not in FINAL for each in model.promotions.values())
         if (promotion.phase, phase) == ("Verifying", "Superseded") and is_overtaken:
             model.reached.add((13, "urgent during a verification"))

@@ -1,0 +1,171 @@
+"""An API server and an operator in memory, which take the same course in every run."""
+
+import asyncio
+import uuid
+from abc import abstractmethod
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
+
+from lockflight.api.kinds import BY_NAME, AnyObject
+from lockflight.workflow.audit.trail import queue_unsealed
+from lockflight.workflow.runtime.keys import Key
+from tests.fakes import FakeCluster
+from tests.simulation.stage import Manifest, RestlessError, Stage
+from tests.workflow.faults import Killed, Strike
+from tests.workflow.world import FakeWorld
+
+_IDLE_TURNS = 400
+"""After so many turns of the event loop, a reconciliation is taken to be asleep."""
+_MAX_ROUNDS = 20
+
+
+class _Hub(FakeCluster):
+    """Has the same UIDs in every run, parses each state once, and knows what the watches have not reported yet."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.unreported: dict[tuple[str, str, str], None] = {}
+        self._states: dict[str, AnyObject] = {}
+
+    def put(self, obj: Any) -> AnyObject:
+        uid = obj["metadata"].get("uid") or str(uuid.UUID(int=next(self._versions)))
+        return super().put({**obj, "metadata": {**obj["metadata"], "uid": uid}})
+
+    def break_raw(self, raw: Mapping[str, Any]) -> None:
+        super().break_raw({**raw, "metadata": {**raw["metadata"], "resourceVersion": str(next(self._versions))}})
+
+    def everything(self) -> tuple[AnyObject, ...]:
+        return tuple(self._parsed(raw) for key, raw in self._objects.items() if key[0] != "AuditRecord")
+
+    def _parsed(self, raw: Mapping[str, Any]) -> AnyObject:
+        metadata = raw["metadata"]
+        if (state := self._states.get(metadata["resourceVersion"])) is None:
+            state = self._states[metadata["resourceVersion"]] = BY_NAME[raw["kind"]].model.model_validate(raw)
+            if raw["kind"] != "AuditRecord":
+                self.unreported[raw["kind"], metadata["namespace"], metadata["name"]] = None
+        return state
+
+
+class _Unmeasured:
+    """In place of the operator's own metrics."""
+
+    def __getattr__(self, name: str) -> Callable[..., None]:
+        return lambda *_arguments, **_labels: None
+
+
+class HubWorld(FakeWorld):
+    def __init__(self) -> None:
+        super().__init__()
+        self.cluster = self.clusters._hub = _Hub(self.clock)
+        self.cluster.reach, self.cluster.lives = self.clusters.reach, self.helm.live
+        self.metrics = _Unmeasured()
+
+
+class HubStage(Stage):
+    world: HubWorld
+
+    def __init__(self, world: HubWorld, *arguments: Any) -> None:
+        super().__init__(world, *arguments)
+        self.cluster, self.objects = world.cluster, world.cluster._objects
+
+    # The API server
+
+    async def write(self, manifest: Manifest) -> None:
+        self.cluster.put(manifest)
+
+    async def append(self, manifest: Manifest, field: str, entry: Manifest) -> None:
+        status = manifest.get("status", {})
+        self.cluster.put(manifest | {"status": status | {field: [*status.get(field, ()), entry]}})
+
+    def delete(self, manifest: Manifest) -> None:
+        key = manifest["kind"], manifest["metadata"]["namespace"], manifest["metadata"]["name"]
+        self.cluster.delete(*key)
+        self.cluster.unreported[key] = None
+
+    async def request(self, what: str, call: Callable[[], Awaitable[Any]]) -> Any:
+        return await self.world.faults.around(what, call)
+
+    def dies_before_next_write(self) -> bool:
+        faults = self.world.faults
+        return faults.strike == Strike(len(faults.calls) + 1, "before")
+
+    # The operator
+
+    @abstractmethod
+    def _new_process(self) -> None:
+        """Start the operator, and what runs beside it."""
+
+    @abstractmethod
+    async def _others_work(self) -> None:
+        """What other programs do whenever the operator is at rest."""
+
+    async def interrupt(self, phase: str) -> None:
+        await super().interrupt(phase)
+        self._watch()
+
+    def _listen(self) -> None:
+        process = self.world.process
+        for address, namespace in self.cluster.namespaces.items():
+            if "/" not in address:
+                process.store.put_namespace(namespace)
+        process.list_objects(self.cluster.everything())
+        self.cluster.unreported.clear()
+        process.listen()
+
+    def _watch(self) -> None:
+        store, unreported = self.world.process.store, self.cluster.unreported
+        for key in list(unreported):
+            if key in self.objects:
+                store.put(self.cluster._parsed(self.objects[key]))
+            else:
+                store.remove(Key(*key))
+        unreported.clear()
+
+    async def reconcile(self, key: Key) -> None:
+        await self._awake(super().reconcile(key))
+        self._watch()
+
+    async def _awake(self, work: Awaitable[None]) -> None:
+        """Run ``work``, and move the clock whenever it sleeps."""
+        task, clock = asyncio.ensure_future(work), self.world.clock
+        while True:
+            for _ in range(_IDLE_TURNS):
+                await asyncio.sleep(0)
+                if task.done():
+                    return task.result()
+            if not clock.sleepers:
+                task.cancel()
+                msg = f"{self.witness.key} waits for something that never comes"
+                raise RestlessError(msg)
+            clock.move_to(min(until for until, woken in clock._sleepers if not woken.done()))
+
+    async def settle(self) -> None:
+        """If the operator is killed, it stays down until the next call."""
+        if self.is_interrupted:
+            return
+        try:
+            if not self.is_running:
+                self.is_running = True
+                self._new_process()
+                self._listen()
+                await queue_unsealed(self.world.process.deps, self.world.process.add)
+            for _ in range(_MAX_ROUNDS):
+                self._watch()
+                await self.work()
+                await self._others_work()
+                if not self.cluster.unreported:
+                    return
+            msg = "the operator and other programs keep each other busy"
+            raise RestlessError(msg)
+        except Killed:
+            self._killed()
+        finally:
+            self.cluster.requests.clear()
+
+    def _killed(self) -> None:
+        self.is_running = False
+        self.log.append(f"    the operator is killed at: {self.world.faults.calls[-1]}")
+
+    def records(self) -> list[Any]:
+        stored = sorted(key for key in self.objects if key[0] == "AuditRecord")
+        return [self.cluster._parsed(self.objects[key]) for key in stored]

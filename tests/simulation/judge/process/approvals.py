@@ -1,0 +1,225 @@
+"""Which approvals of a change stand, and which route that opens.
+
+Where the docs leave something open, there are two readings. The lenient one decides every doubt in favor of the
+release, and the strict one against it.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import date, datetime, timedelta
+
+from tests.simulation.judge.model import PRODUCTION, VALID_FOR
+from tests.simulation.judge.process.facts import BOARD, PATTERN, Change, Facts, Release, Setback, Word
+
+MARGIN = timedelta(minutes=1)
+"""The operator needs a few seconds for what happens at one instant in the model."""
+_MEMBERS = {"cab": BOARD, "ecab": ("erin",)}
+
+
+@dataclass(frozen=True)
+class Reading:
+    facts: Facts
+    now: datetime
+    is_strict: bool
+
+    def has_come(self, instant: datetime) -> bool:
+        """For what opens a gate."""
+        return self.now >= (instant + MARGIN if self.is_strict else instant - MARGIN)
+
+    def has_passed(self, instant: datetime) -> bool:
+        """For what closes one."""
+        return self.now >= (instant - MARGIN if self.is_strict else instant + MARGIN)
+
+    # Approvals
+
+    def approvers(self, change: Change, role: str, *, goes_back: bool = False) -> set[str]:
+        """The persons whose approval stands."""
+        words = [each for each in change.words if each.entry["role"] == role]
+        last_by_author = {(each.person, each.entry["by"]): each for each in words}
+        stands: dict[str, list[bool]] = {}
+        for (person, _), word in last_by_author.items():
+            is_replaced = any(each.entry["by"] == person and each.moment > word.moment for each in words)
+            stands.setdefault(person, []).append(not is_replaced and self._stands(change, word, goes_back=goes_back))
+        return {person for person, each in stands.items() if (all(each) if self.is_strict else any(each))}
+
+    def _stands(self, change: Change, word: Word, *, goes_back: bool) -> bool:
+        facts, people = self.facts, {word.person, word.entry["by"]}
+        is_entitled = word.person in _MEMBERS[word.entry["role"]] and not people & facts.leavers
+        is_independent = not people & (change.editors | self.authors(change.release))
+        relies_on_rules = self.is_strict or not (goes_back or change.type == "Emergency")
+        is_current = word.edition == change.edition and not (
+            relies_on_rules and word.rules != facts.rules_of_production
+        )
+        setbacks = [each for each in self._setbacks(change.release) if each.spares is not change]
+        is_void = (self.is_strict or not goes_back) and any(each.moment > word.moment for each in setbacks)
+        # The risk may have risen.
+        is_void |= self.is_strict and word.runs is not facts.target(change.release, PRODUCTION).runs
+        return (
+            word.decision == "Approved"
+            and is_entitled
+            and is_independent
+            and is_current
+            and self._is_delegated(word)
+            and not is_void
+            and not self.has_passed(self.end_of(change, word))
+        )
+
+    def _setbacks(self, release: Release) -> list[Setback]:
+        if self.is_strict:
+            return release.setbacks
+        doubtful = {"jo", *self.facts.leavers, *Reading(self.facts, self.now, is_strict=True).authors(release)}
+        return [each for each in release.setbacks if each.is_certain and each.by not in doubtful]
+
+    def _is_delegated(self, word: Word) -> bool:
+        return word.person == word.entry["by"] or any(
+            (each["from"], each["to"]) == (word.person, word.entry["by"])
+            and "revoke" not in each
+            and datetime.fromisoformat(each["start"]) <= word.at < datetime.fromisoformat(each["end"])
+            for each in self.facts.delegations.values()
+        )
+
+    def authors(self, release: Release) -> set[str]:
+        """Of everything that a change for the release covers."""
+        runs = self.facts.target(release, PRODUCTION).runs
+        lower = [
+            each
+            for each in self.facts.releases.values()
+            if each.application == release.application and each.order < release.order
+        ]
+        if not self.is_strict:
+            lower = [each for each in lower if not release.base and (runs is None or each.order > runs.order)]
+        return release.authors.union(*(each.authors for each in lower))
+
+    def end_of(self, change: Change, word: Word) -> datetime:
+        if change.schedule:
+            return change.schedule[1]
+        release = change.release
+        if change.type != "Normal" or "hotfix" in change.spec:
+            return word.at + VALID_FOR
+        with_train = self.facts.calendar.train(word.train).until
+        runs = word.runs
+        takes_train = not release.base and not release.was_deleted and (runs is None or runs.order < release.order)
+        if takes_train and release not in self.facts.target(release, PRODUCTION).verified:
+            return with_train
+        return (min if self.is_strict else max)(with_train, word.at + VALID_FOR)
+
+    def needed(self, change: Change) -> tuple[str, int]:
+        """The role, and how many of it."""
+        if change.type != "Normal":
+            return ("ecab", 1) if change.type == "Emergency" else ("cab", 0)
+        release, target = change.release, self.facts.target(change.release, PRODUCTION)
+        may_be_high = self._had_trouble(release) or (target.runs is not None and target.runs.order > release.order)
+        is_high = not release.is_reversible or (self.is_strict and may_be_high)
+        return "cab", self.facts.settings.approvals + is_high
+
+    def _had_trouble(self, release: Release) -> bool:
+        started = self.facts.target(release, PRODUCTION).started
+        return any(each.is_rollback or each.phase != "Succeeded" for each in started)
+
+    def is_approved(self, change: Change, *, goes_back: bool = False) -> bool:
+        role, count = self.needed(change)
+        return len(self.approvers(change, role, goes_back=goes_back)) >= count
+
+    def has_condition(self, change: Change) -> bool:
+        last = {each.person: each for each in change.words}
+        conditions = [each for each in change.words if each.entry.get("comment", "").startswith("Condition:")]
+        confirmations = [each for each in change.words if "confirms" in each.entry]
+        if self.is_strict:
+            counted = self.approvers(change, "cab")
+            confirmations = [each for each in confirmations if last[each.person] is each and each.person in counted]
+        else:
+            conditions = [each for each in conditions if last[each.person] is each and self.is_valid_no(change, each)]
+        confirmed = {index for each in confirmations for index in each.entry["confirms"]}
+        return any(change.words.index(each) not in confirmed for each in conditions)
+
+    def is_valid_no(self, change: Change, word: Word) -> bool:
+        people = {word.person, word.entry["by"]}
+        return self.is_strict or not people & (change.editors | self.facts.leavers | self.authors(change.release))
+
+    def why_ended(self, change: Change) -> str:
+        """Empty while it is open."""
+        if change.is_deleted or change.is_closed or "cancel" in change.spec:
+            return "is deleted, closed, or canceled"
+        if any(each.decision == "Rejected" and self.is_valid_no(change, each) for each in change.words):
+            return "is rejected"
+        if change.schedule and self.has_passed(change.schedule[1]):
+            return "is past its schedule"
+        # A change expires with its approvals, unless it only has to be approved for the next train.
+        may_have_expired = any(self.has_passed(self.end_of(change, each)) for each in change.words)
+        takes_train = all(self.end_of(change, each) != each.at + VALID_FOR for each in change.words)
+        return "may have expired" if self.is_strict and may_have_expired and not takes_train else ""
+
+    # Routes
+
+    def route(self, change: Change) -> str:
+        """The route that the change permits now; empty for the release's own train."""
+        if self.why_ended(change) or "hold" in change.spec:
+            return ""
+        if self.is_strict and (change.uses or self.has_condition(change)):
+            return ""
+        release, runs = change.release, self.facts.target(change.release, PRODUCTION).runs
+        is_based_on_production = runs is not None and (release.base == runs.name or release is runs)
+        if change.type == "Emergency":
+            has_base = is_based_on_production or not release.base
+            return "Emergency" if has_base and self.is_approved(change) else ""
+        if change.type == "Standard":
+            return "" if any(self.beyond_pattern(change)) else "Standard"
+        if "replaces" in change.spec:
+            return "Replacement" if self.approvers(change, "cab") and self._may_replace(change) else ""
+        if "hotfix" in change.spec:
+            return "Hotfix" if is_based_on_production and self.approvers(change, "cab") else ""
+        is_config = release.spec.get("type") == "Config"
+        return "Values" if is_config and is_based_on_production and self.is_approved(change) else ""
+
+    def _may_replace(self, change: Change) -> bool:
+        facts, release = self.facts, change.release
+        candidate, number = (
+            facts.releases[change.spec["replaces"]["release"]],
+            facts.train_of(release, change, self.now),
+        )
+        if self.has_passed(facts.calendar.train(number).until) or candidate.order >= release.order:
+            return False
+        is_candidate = candidate.train == number and candidate not in facts.target(release, PRODUCTION).verified
+        return not self.is_strict or (is_candidate and not candidate.was_deleted and release.train > number)
+
+    def beyond_pattern(self, change: Change) -> Iterator[tuple[int, str]]:
+        """Why a standard change does not cover its release, each with the invariant."""
+        facts, release = self.facts, change.release
+        runs, pattern = facts.target(release, PRODUCTION).runs, facts.rules[PATTERN]
+        if pattern.in_force is None:
+            yield 1, "the pattern is not approved"
+            return
+        last_day = min(date.fromisoformat(each["validUntil"]) for each in (pattern.spec, pattern.in_force))
+        if self.now.date() > last_day + timedelta(days=-1 if self.is_strict else 1):
+            yield 1, "the pattern has expired"
+        uses = (use for each in facts.changes.values() if each.type == "Standard" for use in each.uses)
+        for use in (each for each in uses if each.started > facts.pattern_approved or self.is_strict):
+            if use.phase in ("Failed", "RolledBack") or (self.is_strict and self._had_trouble(use.release)):
+                yield 2, "the pattern is suspended"
+        if runs is None or not _is_patch(release, runs):
+            yield 1, "it is no mere patch"
+        elif self.is_strict and (self._had_trouble(release) or release is runs or self._values_have_changed(release)):
+            yield 1, "it may be more than the pattern allows"
+        yield from ((2, why) for why in self._noes(change))
+
+    def _values_have_changed(self, release: Release) -> bool:
+        return self.facts.in_force("production").get("values") is not None
+
+    def _noes(self, change: Change) -> Iterator[str]:
+        """What only a person can pass."""
+        release = change.release
+        own = [each for each in self.facts.target(release, PRODUCTION).started if each.release is release]
+        passed = 0 if self.is_strict else max((each.started for each in own if each.verified_at), default=0)
+        setbacks = (each for each in self._setbacks(release) if self.is_strict or each.excludes_standard)
+        yield from (f"it had {each.what}" for each in setbacks if each.moment > passed)
+        for other in (each for each in self.facts.changes_for(release) if each is not change and not passed):
+            if "hold" in other.spec:
+                yield "another change for it is on hold"
+            if self.has_condition(other):
+                yield "another change for it has a condition"
+
+
+def _is_patch(release: Release, runs: Release) -> bool:
+    same = [{key: value for key, value in each.values.items() if key != "image"} for each in (release, runs)]
+    is_next = release.order[:2] == runs.order[:2] and release.order >= runs.order
+    return is_next and same[0] == same[1] and release.is_reversible

@@ -1,0 +1,456 @@
+"""What stands in the way of a promotion.
+
+It must not start while the lenient reading has an obstacle, and has to start once the strict reading has none.
+"""
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from functools import cached_property
+from typing import NamedTuple
+
+from tests.simulation.judge.model import ATTEMPTS, BACK_OUT, EXECUTING, PRODUCTION, UAT
+from tests.simulation.judge.process.approvals import Reading
+from tests.simulation.judge.process.facts import (
+    BASELINE,
+    INTEGRATION,
+    OWN_RULES,
+    PATH,
+    PATTERN,
+    SYSTEM_TEST,
+    Change,
+    Facts,
+    Promotion,
+    Release,
+)
+
+TIMES = ("train", "lead time", "window", "schedule", "soak", "year-end freeze")
+"""The obstacles that time removes."""
+_DEBTS_DUE = timedelta(hours=192)
+_LONGEST_DEPLOYMENT = timedelta(minutes=30)
+
+
+class Obstacle(NamedTuple):
+    invariant: int
+    kind: str
+    message: str
+
+
+class Case:
+    """One promotion at one time, in one reading."""
+
+    def __init__(self, facts: Facts, promotion: Promotion, now: datetime, *, is_strict: bool) -> None:
+        self.facts, self.promotion, self.now, self.is_strict = facts, promotion, now, is_strict
+        self.reading = Reading(facts, now, is_strict)
+        self.release, self.environment = promotion.release, promotion.environment
+        self.target = facts.target(self.release, self.environment)
+        self.is_production = self.environment == PRODUCTION
+
+    @cached_property
+    def _open_changes(self) -> list[Change]:
+        lenient = Reading(self.facts, self.now, is_strict=False)
+        return [each for each in self.facts.changes_for(self.release) if not lenient.why_ended(each)]
+
+    @cached_property
+    def change(self) -> Change | None:
+        """The one under which it enters production."""
+        promotion = self.promotion
+        if not self.is_production or promotion.change is not None:
+            return promotion.change
+        if "changeRequestRef" in promotion.spec:
+            return self.facts.changes.get(promotion.spec["changeRequestRef"]["name"])
+        if promotion.is_rollback and (last := self._last_deployment) and self._is_undone_under(last.change):
+            return last.change
+        return self._open_changes[-1] if self._open_changes else None
+
+    @cached_property
+    def routes(self) -> dict[str, Change]:
+        """In production, only its own change counts."""
+        changes = [self.change] if self.is_production else self._open_changes
+        if self.is_strict and len(changes) > 1:
+            return {}
+        own = (each for each in changes if each is not None and each.release is self.release)
+        return {route: each for each in own if (route := self.reading.route(each))}
+
+    @property
+    def _last_deployment(self) -> Promotion | None:
+        return next((each for each in reversed(self.target.started) if not each.is_rollback), None)
+
+    def _is_undone_under(self, change: Change | None) -> bool:
+        uses = [each for each in change.uses if not each.is_rollback] if change else []
+        if not uses or change.is_closed or uses[0].replaces is not self.release:
+            return False
+        if self.is_strict:
+            is_plain = self.target.started[-1] is uses[-1] and self.target.runs is change.release
+            if not is_plain or self.promotion.created < uses[-1].started or self.reading.why_ended(change):
+                return False
+        ends = [change.schedule[1] if change.schedule else uses[-1].started_at]
+        if not self.is_strict and change.type == "Normal":
+            # The time of its train stands in for a schedule.
+            ends += [self.facts.calendar.train(each.train).until for each in change.words]
+        return not self.reading.has_passed(max(ends) + BACK_OUT)
+
+    @cached_property
+    def is_back_out(self) -> bool:
+        return self.promotion.is_rollback and self._is_undone_under(self.change)
+
+    @property
+    def is_emergency(self) -> bool:
+        return self.change is not None and self.change.type == "Emergency" and not self.is_back_out
+
+    @property
+    def is_hotfix(self) -> bool:
+        """Whether a change confirms it."""
+        return "Hotfix" in self.routes or ("Emergency" in self.routes and self.release.spec.get("type") == "Hotfix")
+
+    @property
+    def runs_already(self) -> bool:
+        return self.target.runs is self.release and self.release in self.target.verified
+
+    def obstacles(self) -> Iterator[Obstacle]:
+        yield from self.holds()
+        if self.is_strict:
+            yield from (Obstacle(17, "doubt", why) for why in self._doubts())
+        if self.environment not in PATH:
+            return
+        yield from self._queue()
+        if self.promotion.is_rollback:
+            yield from self._way_back()
+        else:
+            for check in (self._upstream, self._source, self._evidence, self._version, self._requirements):
+                yield from check()
+        if self.environment in (UAT, PRODUCTION):
+            if any(rule.in_force is None for name, rule in self.facts.rules.items() if self._relies_on(name)):
+                yield Obstacle(1, "rules", "its rules were never approved")
+            if not self.is_back_out:
+                yield from self._train()
+                yield from self._freezes()
+        if self.is_production and not self.is_back_out:
+            yield from self._change()
+
+    def _relies_on(self, rule: str) -> bool:
+        own = (BASELINE, OWN_RULES) if self.is_production else (UAT, "uat baseline")
+        return rule != PATTERN and (self.is_strict or rule in (*own, "releases"))
+
+    def holds(self) -> Iterator[Obstacle]:
+        rule = self.facts.rules[OWN_RULES]
+        for spec in (rule.spec, rule.in_force or {}) if self.is_production else ():
+            if "hold" in spec or "hold" in spec.get("applications", {}).get(self.release.application, {}):
+                yield Obstacle(2, "hold on the environment", "production is on hold")
+        is_exempt = not self.is_strict and (self.promotion.is_rollback or self.environment not in PATH)
+        if "hold" in self.release.spec and not is_exempt:
+            yield Obstacle(2, "hold on the release", "it is on hold")
+        if self.change is not None and "hold" in self.change.spec:
+            yield Obstacle(2, "hold on the change", f"{self.change.name} is on hold")
+
+    def _doubts(self) -> Iterator[str]:
+        """Situations of which the model does not say that the promotion starts."""
+        facts, release = self.facts, self.release
+        if self.promotion.spec.get("abort") or self.target.is_broken:
+            yield "it is aborted, or Helm has failed there"
+        if release.was_deleted or (release.base and facts.releases[release.base].was_deleted):
+            yield "it or its base was deleted"
+        if self.is_production and "changeRequestRef" not in self.promotion.spec and len(self._open_changes) > 1:
+            yield "several changes name it"
+        if self.is_production and self.change and self.change.release is not release and not self.is_back_out:
+            yield "its change is for another release"
+        for change in facts.changes.values():
+            replaced = facts.releases.get(change.spec.get("replaces", {}).get("release", ""))
+            is_rival = change.release.application == release.application and change.release is not release
+            is_on_that_train = replaced is release or any("replaces" in each.spec for each in self._open_changes)
+            if replaced is not None and is_rival and is_on_that_train and not self.promotion.is_rollback:
+                yield "another release may have taken its place"
+
+    def _queue(self) -> Iterator[Obstacle]:
+        is_urgent = self.promotion.is_rollback or self.is_emergency
+        for other in self.facts.promotions.values():
+            if (
+                other is self.promotion
+                or not other.is_open
+                or self.facts.target(other.release, other.environment) is not self.target
+            ):
+                continue
+            if other.phase in EXECUTING:
+                if self.is_strict or not (is_urgent or "Emergency" in self.routes):
+                    yield Obstacle(3, "busy", f"{other.name} is {other.phase}")
+            elif self.is_strict and self._may_go_first(other, is_urgent=is_urgent):
+                yield Obstacle(17, "doubt", f"{other.name} may go first")
+
+    def _may_go_first(self, other: Promotion, *, is_urgent: bool) -> bool:
+        if other.started:
+            # What waits for its test or sign-off keeps out only releases that are due later.
+            has_route = self.routes.keys() & {"Hotfix", "Emergency"} and self.release is not other.release
+            is_same_train = other.release.train == self.release.train and other.release.order < self.release.order
+            return not (has_route or (is_same_train and not self.facts.changes_for(other.release)))
+        lenient = {each.kind for each in Case(self.facts, other, self.now, is_strict=False).obstacles()}
+        if self.is_production:
+            is_held_by_calendar = is_urgent and lenient & {"freeze", "year-end freeze", "window", "schedule"}
+            return not (is_held_by_calendar or lenient & {"approvals", "no change", "train"}) or (
+                not self._open_changes and not self.is_back_out
+            )
+        is_later = self.train_number(other.release) > self.train_number(self.release)
+        return not ("train" in lenient and (is_later or self.routes))
+
+    def train_number(self, release: Release) -> int:
+        return self.facts.calendar.not_missed(release.train, self.now)
+
+    # The release
+
+    def _upstream(self) -> Iterator[Obstacle]:
+        earlier = PATH[: PATH.index(self.environment)]
+        for environment in earlier:
+            state = self._passage(environment)
+            is_skipped = environment == INTEGRATION and self.is_hotfix and self.release.spec.get("type") == "Hotfix"
+            is_owed = self.is_emergency and (environment == UAT or state == "not signed off")
+            # Only the environment right before it has to be looked at again.
+            is_history = not self.is_strict and (environment != earlier[-1] or self.runs_already)
+            if self.is_emergency and environment == SYSTEM_TEST and not self.runs_already:
+                is_history = False
+            if state == "rejected":
+                yield Obstacle(2, "rejected sign-off", f"it was rejected in {environment}")
+            elif state == "withdrawn" and (self.is_strict or not self.is_emergency):
+                yield Obstacle(2, "withdrawn sign-off", f"its sign-off in {environment} was withdrawn")
+            elif state == "doubtful" or (state and not (is_skipped or is_owed or is_history)):
+                yield Obstacle(3, f"{state} upstream", f"it is {state} in {environment}")
+
+    def _passage(self, environment: str) -> str:
+        """What is wrong with its way through that environment; empty if it has passed."""
+        started = self.facts.target(self.release, environment).started
+        own = [each for each in started if each.release is self.release]
+        verified = [each for each in own if each.verified_at and not each.is_rollback]
+        if not verified:
+            return "doubtful" if self.is_strict and own else "not verified"
+        states = [_sign_off(each, self.reading) for each in verified]
+        if states[-1] == "rejected":
+            return "rejected"
+        if self.is_strict:
+            is_clean = own[-1] is verified[-1] and len({*states}) == 1 and not verified[-1].spec.get("abort")
+            return states[-1] if is_clean and (states[-1] or own[-1].phase == "Succeeded") else "doubtful"
+        return "" if "" in states else states[-1]
+
+    def _source(self) -> Iterator[Obstacle]:
+        source, is_late = self.release.spec["source"], self.environment in (UAT, PRODUCTION)
+        branch = source["branch"]
+        if branch.startswith("hotfix/"):
+            verified = self.facts.target(self.release, PRODUCTION).verified
+            was_live = any(each.values["image"] == self.release.values["image"] for each in verified)
+            is_permitted = self.routes or (was_live and not self.is_strict)
+            if is_late and not is_permitted:
+                yield Obstacle(3, "branch of a fix", "no change permits a fix from its branch")
+        elif branch != "main" and (is_late or branch != "develop"):
+            yield Obstacle(3, "branch", f"it is from {branch}")
+        if "tag" not in source and self.environment in (SYSTEM_TEST, PRODUCTION):
+            yield Obstacle(3, "tag", "it has no tag")
+
+    def _evidence(self) -> Iterator[Obstacle]:
+        if self.environment not in (UAT, PRODUCTION):
+            return
+        if self.release.load_test == "Failed":
+            yield Obstacle(2, "failed evidence", "its load test has failed")
+        elif not self.release.load_test and not self.is_emergency:
+            yield Obstacle(3, "evidence", "it has no load test")
+
+    def _version(self) -> Iterator[Obstacle]:
+        release, runs = self.release, self.target.runs
+        applied = [each for _, each in self.target.actions if each is not None]
+        failed = [each for each in applied if not each.is_reversible and self.is_production]
+        higher = [each for each in (runs, *failed) if each is not None and each.order > release.order]
+        if higher:
+            is_later = not self.is_strict and self.train_number(higher[0]) > self.train_number(release)
+            if self.is_production or not (self.routes or is_later):
+                yield Obstacle(3, "downgrade", f"{higher[0].name} is there")
+        elif (
+            self.is_strict
+            and not (self.routes or self.is_production)
+            and any(each.order > release.order for each in applied)
+        ):
+            yield Obstacle(17, "doubt", "a higher version was there")
+        if not self.is_production or runs is release:
+            return
+        if release.spec.get("type") == "Hotfix" and (runs is None or release.base != runs.name):
+            yield Obstacle(3, "base", f"production does not run {release.base}")
+        for hotfix in applied if self.is_strict else filter(None, [runs]):
+            if hotfix.spec.get("type") == "Hotfix" and not self._contains(release, hotfix):
+                yield Obstacle(3, "hotfix not included", f"it lacks {hotfix.name}")
+
+    def _contains(self, release: Release, hotfix: Release) -> bool:
+        parts = [self.facts.releases[name] for name in (*release.spec.get("includes", ()), release.base) if name]
+        return release is hotfix or any(self._contains(each, hotfix) for each in parts)
+
+    def _requirements(self) -> Iterator[Obstacle]:
+        """Requirements have the form ``=1.2``."""
+        if not self.is_production and not self.is_strict and self.routes:
+            return
+        targets = self.facts.targets
+        for each in self.release.spec.get("requires", ()):
+            other = targets[each["application"], self.environment]
+            if other.runs is None or not _meets(other.runs, each):
+                if self.is_strict or not other.is_broken:
+                    yield Obstacle(3, "requirement", f"it requires {each['application']} {each['version']}")
+            elif self.is_strict and (other.is_broken or other.started[-1].phase != "Succeeded"):
+                yield Obstacle(17, "doubt", "what it requires may not be verified")
+        for application in self.facts.settings.applications:
+            other = targets[application, self.environment]
+            dependents = [each for _, each in other.actions[-2:]] if self.is_strict else [other.runs]
+            for each in (each for dependent in filter(None, dependents) for each in dependent.spec.get("requires", ())):
+                is_about_it = each["application"] == self.release.application
+                # The docs do not say whether one can break what is broken already.
+                is_whole = self.is_strict or (self.target.runs is not None and _meets(self.target.runs, each))
+                if is_about_it and is_whole and not _meets(self.release, each):
+                    yield Obstacle(3, "dependent", f"{application} requires {each['version']}")
+
+    def _way_back(self) -> Iterator[Obstacle]:
+        release, applied = self.release, [each for _, each in self.target.actions if each is not None]
+        if release not in self.target.verified:
+            yield Obstacle(4, "never verified", "it was never verified there")
+        if crossed := [each for each in applied if not each.is_reversible and each.order > release.order]:
+            yield Obstacle(4, "rollback across an irreversible release", f"{crossed[0].name} is irreversible")
+        runs = self.target.runs
+        if runs is not None and self.is_production and not self.target.is_broken and runs.order < release.order:
+            yield Obstacle(4, "no rollback", f"it is higher than {runs.name}")
+        if self.is_strict and (runs is None or runs.order <= release.order or not self.is_production):
+            yield Obstacle(17, "doubt", "it does not go back in production")
+        if self.is_strict and any(each.started > self.promotion.created for each in self.target.started):
+            yield Obstacle(17, "doubt", "something was deployed since it was asked for")
+
+    # The calendar
+
+    def _train(self) -> Iterator[Obstacle]:
+        routes, calendar = self.routes, self.facts.calendar
+        is_free = routes.keys() - {"Replacement"} or self.promotion.is_rollback or self.is_emergency
+        has_run = self.runs_already and (not self.is_strict or self._has_passed_here())
+        if is_free or has_run:
+            return
+        earliest = self.now - timedelta(minutes=-1 if self.is_strict else 1)
+        number = calendar.not_missed(self.release.train, earliest)
+        if "Replacement" in routes:
+            number = self.facts.train_of(self.release, routes["Replacement"], self.now)
+        train = calendar.train(number)
+        if not self.reading.has_come(train.production if self.is_production else train.candidate):
+            yield Obstacle(3, "train", f"train {train.name} is not due")
+
+    def _has_passed_here(self) -> bool:
+        return self.target.started[-1].phase == "Succeeded" and (self.is_production or not self._passage(UAT))
+
+    def _freezes(self) -> Iterator[Obstacle]:
+        overrides = self.change.spec.get("freezeOverride", {}).get("windows", ()) if self.change else ()
+        for name, freeze in self.facts.freezes.items():
+            spec = freeze.in_force
+            is_exempt = self.is_emergency and "exempt" in spec
+            covers = self.is_production or "UAT" in spec["environments"]["tiers"]
+            if covers and "lift" not in spec and not is_exempt:
+                yield Obstacle(2, "freeze", f"{name} is in force")
+        start, end = self.facts.calendar.year_end(self.now - timedelta(minutes=1))
+        has_begun = self.reading.has_passed(start - _LONGEST_DEPLOYMENT if self.is_strict else start)
+        if not self.is_production or not has_begun or self.reading.has_come(end):
+            return
+        approvers = (
+            self.reading.approvers(self.change, "cab", goes_back=self.promotion.is_rollback) if overrides else ()
+        )
+        is_overridden = "year-end" in overrides and len(approvers) >= self.facts.settings.approvals
+        if not (self.is_emergency or self.is_hotfix or is_overridden):
+            yield Obstacle(2, "year-end freeze", "the year-end freeze is in force")
+
+    def end_of_soak(self) -> datetime | None:
+        """When it has run in UAT for long enough, if nothing else is deployed there."""
+        soak = timedelta(hours=int(self.facts.in_force(BASELINE)["soak"].removesuffix("h")))
+        uat = self.facts.target(self.release, UAT)
+        if self.is_strict:
+            runs = [
+                (each.verified_at, each) for each in uat.started if each.release is self.release and each.verified_at
+            ]
+            ends = [(since, [o.started_at for o in uat.started if o.started > each.started]) for since, each in runs]
+        else:
+            since = [at for at, each in uat.actions if each is self.release]
+            ends = [(at, [end for end, each in uat.actions if end >= at and each is not self.release]) for at in since]
+            ends = [(at, [end for end in later if end > at]) for at, later in ends]
+        slack = timedelta(minutes=1 if self.is_strict else -1)
+        return min((at + soak for at, later in ends if not later or later[0] >= at + soak + slack), default=None)
+
+    # The change
+
+    def _change(self) -> Iterator[Obstacle]:
+        change, reading = self.change, self.reading
+        invariant = 4 if self.promotion.is_rollback else 1
+        if change is None:
+            yield Obstacle(invariant, "no change", "it has no change")
+            return
+        if change.release is not self.release:
+            yield Obstacle(invariant, "another change", f"{change.name} is for {change.release.name}")
+            return
+        if why := reading.why_ended(change):
+            yield Obstacle(2, "ended change", f"{change.name} {why}")
+        uses = [each for each in change.uses if each is not self.promotion]
+        if len(uses) >= ATTEMPTS or any(each.phase == "Succeeded" or self.is_strict for each in uses):
+            yield Obstacle(1, "used up", f"{change.name} is used up")
+        if not reading.is_approved(change, goes_back=self.promotion.is_rollback):
+            yield Obstacle(1, "approvals", f"too few approvals of {change.name} stand")
+        if reading.has_condition(change):
+            yield Obstacle(2, "condition", f"a condition of {change.name} is not confirmed")
+        if change.type == "Standard":
+            yield from (Obstacle(each, f"standard: {why}", why) for each, why in reading.beyond_pattern(change))
+        yield from self._statements(change)
+        if not self.is_emergency:
+            yield from self._times(change)
+            yield from self._debts()
+
+    def _statements(self, change: Change) -> Iterator[Obstacle]:
+        spec, plan = change.spec, change.spec.get("rollbackPlan", {})
+        if change.type == "Normal" and "assessment" not in spec.get("risk", {}):
+            yield Obstacle(3, "statement", "its risk is not assessed")
+        if change.type != "Standard" and "security" not in spec.get("impact", {}):
+            yield Obstacle(3, "statement", "it does not state its impact on security")
+        if change.type == "Emergency" and spec["incident"]["severity"] != "Sev1":
+            yield Obstacle(3, "severity", "its incident is no emergency")
+        verified = self.target.verified
+        applied = [each for _, each in self.target.actions if each is not None]
+        since = [each for each in applied if verified and each.order > verified[-1].order]
+        is_reversible = all(each.is_reversible for each in (self.release, *since))
+        is_possible = {
+            "HelmRollback": bool(verified) and is_reversible,
+            "Uninstall": is_reversible and not (applied if self.is_strict else verified),
+            None: False,
+        }.get(plan.get("strategy"), bool(plan.get("steps")))
+        if self.promotion.is_rollback or self.runs_already:
+            is_possible = bool(plan.get("steps")) or not self.is_strict
+        if not is_possible:
+            yield Obstacle(11, "a plan without a way back", f"{change.name} has no rollback plan that is possible")
+
+    def _times(self, change: Change) -> Iterator[Obstacle]:
+        reading, calendar = self.reading, self.facts.calendar
+        if change.schedule and not reading.has_come(change.schedule[0]):
+            yield Obstacle(3, "schedule", "its schedule has not begun")
+        if change.type == "Standard":
+            windows = calendar.windows(self.now, days=1)
+            if not any(reading.has_come(start) and not reading.has_passed(end) for start, end in windows):
+                yield Obstacle(3, "window", "no change window is open")
+        needs_lead_time = change.type == "Normal" and not self.routes.keys() & {"Hotfix", "Replacement"}
+        if needs_lead_time and not reading.has_come(calendar.end_of_lead_time(change.created)[self.is_strict]):
+            yield Obstacle(3, "lead time", "its lead time is not over")
+        if not self.promotion.is_rollback and (self.is_strict or not self.runs_already):
+            end = self.end_of_soak()
+            if end is None or not reading.has_come(end):
+                yield Obstacle(3, "soak", "it has not soaked in UAT")
+
+    def _debts(self) -> Iterator[Obstacle]:
+        for change in (each for each in self.facts.changes.values() if each.type == "Emergency" and each.uses):
+            is_owed = not change.is_closed and (self.is_strict or not change.is_reviewed)
+            is_here = change.release.application == self.release.application
+            # The time for the review begins when the emergency is over.
+            since = change.uses[0 if self.is_strict else -1].started_at
+            if is_owed and is_here and self.reading.has_passed(since + _DEBTS_DUE):
+                yield Obstacle(3, "debt", f"{change.name} is overdue")
+
+
+def _sign_off(promotion: Promotion, reading: Reading) -> str:
+    if promotion.environment == INTEGRATION:
+        return ""
+    last = {each.person: each.decision for each in promotion.sign_offs}
+    if "Rejected" in last.values():
+        return "rejected"
+    if any(word == "Approved" and person not in reading.authors(promotion.release) for person, word in last.items()):
+        return ""
+    return "withdrawn" if "Withdrawn" in last.values() else "not signed off"
+
+
+def _meets(release: Release, requirement: dict[str, str]) -> bool:
+    return release.spec["version"].startswith(f"{requirement['version'].removeprefix('=')}.")

@@ -1,0 +1,145 @@
+"""What the platform team and the board do to rules and roles."""
+
+from datetime import timedelta
+
+from tests.simulation.judge.process.facts import BASELINE, BOARD, CALENDAR, OWN_RULES, PATTERN
+from tests.simulation.process.people import DEPUTY, Team
+from tests.simulation.process.stage import name_in_model
+from tests.simulation.stage import Manifest
+from tests.workflow.world import ROOT
+
+EDITS = ("holiday", "later train", "soak", "values", "shorter pattern", "longer pattern")
+_KINDS = ("ReleaseCalendar", "Environment", "StandardChange", "FreezeWindow")
+
+
+class Rulers(Team):
+    async def set_up(self) -> None:
+        await self.stage.settle()
+
+    def _rule(self, name: str) -> Manifest:
+        return next(each for kind in _KINDS for each in self.stage.all(kind) if name_in_model(each) == name)
+
+    async def _edit_rule(self, name: str, **fields: object) -> bool:
+        """Only one edit waits at a time."""
+        manifest = self._rule(name)
+        if self.model.rules[name].waits or manifest["spec"] | fields == manifest["spec"]:
+            return False
+        await self.stage.edit(manifest, "petra", **fields)
+        return True
+
+    async def edit_rules(self, what: str) -> str | None:
+        facts, now = self.model, self.stage.now()
+        calendar, spec = facts.calendar, facts.in_force(CALENDAR)
+        if what == "holiday":
+            # The next Thursday with a window, unless that would change the times of a train.
+            day = next(calendar.day_of(start) for start, _ in calendar.windows(now + timedelta(days=1)))
+            train = calendar.train(calendar.not_missed(0, now))
+            if calendar.day_of(train.cut_off) <= day <= calendar.day_of(train.until):
+                return None
+            name, fields = (
+                CALENDAR,
+                {"holidays": spec["holidays"] | {"dates": sorted({*spec["holidays"]["dates"], str(day)})}},
+            )
+        elif what == "later train":
+            train = calendar.train(calendar.not_missed(0, now - timedelta(days=2)))
+            if any(each["name"] == train.name for each in spec["movedTrains"]):
+                return None
+            day = calendar.business_days_from(calendar.day_of(train.production) + timedelta(days=6), 1)
+            move = {"name": train.name, "production": f"{day}T09:00:00", "reason": "an incident"}
+            name, fields = CALENDAR, {"movedTrains": [*spec["movedTrains"], move]}
+        elif what == "soak":
+            name, fields = BASELINE, {"soak": "48h" if facts.in_force(BASELINE)["soak"] == "24h" else "24h"}
+        elif what == "values":
+            name, fields = OWN_RULES, {"values": {"replicaCount": 1 + next(self._numbers)}}
+        else:
+            name, fields = PATTERN, {"validUntil": str(now.date() + timedelta(days=-3 if "shorter" in what else 300))}
+        return f"petra edits the rules: {what}" if await self._edit_rule(name, **fields) else None
+
+    async def undo_edits(self) -> str | None:
+        waiting = {name: rule for name, rule in self.model.rules.items() if rule.waits and rule.in_force}
+        for name, rule in waiting.items():
+            manifest = self._rule(name)
+            await self.stage.edit(manifest, "petra", **dict.fromkeys(manifest["spec"]) | rule.in_force)
+        return f"petra undoes the edit of {', '.join(waiting)}" if waiting else None
+
+    async def approve_rules(self, fewer: int = 0, word: str = "Approved", but: str = "") -> str | None:
+        """Everything that waits, including the lift of a freeze."""
+        await self.up_to_date()
+        facts, decided = self.model, []
+        members = [each for each in reversed(BOARD) if each not in facts.leavers]
+        for name, rule in (facts.rules | facts.freezes).items():
+            is_rejected = any(each.decision == "Rejected" for each in rule.words)
+            if not rule.waits or is_rejected or name == but or (word == "Rejected" and rule.in_force is None):
+                continue
+            manifest = self._rule(name)
+            asked = members[: 1 if word == "Rejected" else facts.settings.approvals - fewer]
+            people = [each for each in asked if each not in {said.person for said in rule.words}]
+            for person in people if (digest := manifest["status"].get("planDigest")) else ():
+                self.stage.add(
+                    manifest, "approvals", {"role": "cab", "decision": word, "by": person, "planDigest": digest}
+                )
+                decided.append(name)
+        await self.up_to_date()
+        who = (
+            "too few of the board approve"
+            if fewer
+            else "the board approves"
+            if word == "Approved"
+            else "the board rejects"
+        )
+        return f"{who} {', '.join(dict.fromkeys(decided))}" if decided else None
+
+    async def hold_production(self, held: bool = True, one_application: bool = False) -> str | None:
+        rule, hold = self.model.rules[OWN_RULES], {"hold": {"reason": "an incident"}}
+        if rule.in_force is None or bool(rule.spec.keys() & {"hold", "applications"}) == held:
+            return None
+        fields = {"applications": {self.model.settings.applications[0]: hold}} if one_application else hold
+        await self.stage.edit(
+            self._rule(OWN_RULES), "petra", **fields if held else {"hold": None, "applications": None}
+        )
+        return "petra puts production on hold" if held else "petra lifts the hold on production"
+
+    async def freeze(self, exempt: bool = False, also_uat: bool = False) -> str | None:
+        name, tiers = f"freeze-{next(self._numbers)}", ["Production", *["UAT"] * also_uat]
+        spec = {"reason": "stop", "timeZone": "UTC", "start": "2020-01-01T00:00:00", "environments": {"tiers": tiers}}
+        spec |= {"exempt": {"changeTypes": ["Emergency"]}} if exempt else {}
+        await self.stage.create("FreezeWindow", name, spec, namespace=ROOT, by="petra")
+        return f"petra declares {name} for {' and '.join(tiers)}{', except for emergencies' * exempt}"
+
+    async def lift(self) -> str | None:
+        names = [name for name, freeze in self.model.freezes.items() if "lift" not in freeze.spec]
+        await self.up_to_date()
+        for name in names:
+            await self.stage.edit(self._rule(name), "petra", lift={"reason": "it is over"})
+        return f"petra asks to lift {', '.join(names)}" if names else None
+
+    async def delegate(self, begins_in: int = 0, days: int = 30) -> str:
+        start = self.stage.now() + timedelta(days=begins_in, minutes=-5)
+        times = {"start": start, "end": start + timedelta(days=days)}
+        spec = {"from": BOARD[0], "to": DEPUTY, "roles": ["cab"], "reason": "leave"}
+        spec |= {key: f"{at:%Y-%m-%dT%H:%M:%SZ}" for key, at in times.items()}
+        await self.stage.create("Delegation", f"leave-{next(self._numbers)}", spec, by=BOARD[0])
+        return f"{BOARD[0]} appoints {DEPUTY} for {days} days{f', beginning in {begins_in}' if begins_in else ''}"
+
+    async def revoke(self) -> str | None:
+        standing = [each for each in self.stage.all("Delegation") if "revoke" not in each["spec"]]
+        for manifest in standing:
+            await self.stage.edit(manifest, BOARD[0], revoke={"reason": "back early"})
+        return f"{BOARD[0]} revokes the delegation" if standing else None
+
+    async def leave(self, leaves: bool = True) -> str | None:
+        await self.up_to_date()
+        if (BOARD[0] in self.model.leavers) == leaves:
+            return None
+        for leavers in (self.model.leavers, self.stage.cluster.leavers):
+            (leavers.add if leaves else leavers.discard)(BOARD[0])
+        self.model.count_approvals_of_rules()
+        # No watch reports that; the operator looks at everything every few minutes.
+        self.stage.world.process.add_everything()
+        return f"{BOARD[0]} {'loses' if leaves else 'regains'} all roles"
+
+    async def restart(self) -> str | None:
+        if self.stage.is_interrupted:
+            return None
+        self.stage.is_running = False
+        return "the operator is restarted"

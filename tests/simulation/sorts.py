@@ -1,0 +1,48 @@
+"""The sorts of histories, and the seeds that name them."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from tests.simulation import mixed, stories
+from tests.simulation.history import History
+from tests.simulation.process import stories as process
+
+SORTS: dict[str, Callable[[int], History]] = {
+    "process": process.history_of,
+    "long": process.long_history_of,
+    "story": stories.history_of,
+    "mixed": mixed.history_of,
+    "mistakes": mixed.history_of_mistakes,
+}
+SHARES = {"process": 8, "long": 4, "story": 3, "mixed": 4, "mistakes": 1}
+"""Of the time of a search."""
+
+
+class Seed(NamedTuple):
+    sort: str
+    number: int
+
+    def __str__(self) -> str:
+        return f"{self.sort}:{self.number}"
+
+    def history(self) -> History:
+        return SORTS[self.sort](self.number)
+
+
+def seeds_in(text: str) -> list[Seed]:
+    """Such as ``process:0-9,12,story:4``. A sort holds until the next one, and is ``story`` at first."""
+    seeds, sort = [], "story"
+    for part in text.split(","):
+        named, _, numbers = part.rpartition(":")
+        sort, (first, _, last) = named or sort, numbers.partition("-")
+        if sort not in SORTS:
+            raise ValueError(sort)
+        seeds += [Seed(sort, number) for number in range(int(first), int(last or first) + 1)]
+    return seeds
+
+
+FIXED = seeds_in(
+    "process:166,1974,3047,5062,9654,mistakes:0-4,mixed:4,"
+    "story:1-4,6,7,9-13,17,19-23,25-30,32-38,44,45,47,48,60,68,70,71,129"
+)
+"""What ``make test`` plays."""
