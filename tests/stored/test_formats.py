@@ -123,8 +123,13 @@ async def test_an_upgrade_deploys_nothing_and_records_nothing_again(stored: Stor
     ] == []
     records, old = world.records(), before.records()
     assert [r for r in old if r not in records] == []
-    # Format 1 did not record the start of activities.
-    assert [(r.spec.action, r.spec.key) for r in records if r not in old and r.spec.action != "Started"] == []
+    # Format 1 did not record the start of activities, and formats 1 to 4 no adverse events.
+    new = [(r.spec.action, r.spec.key) for r in records if r not in old]
+    assert [(action, key) for action, key in new if action not in ("Started", "AdverseEvent")] == []
+    if new:
+        await world.restart()
+        await world.settle()
+        assert world.records() == records
     for change in (obj for obj in before.cluster.everything() if obj.kind == "ChangeRequest"):
         findings = (await world.status("ChangeRequest", change.metadata.name)).get("findings")
         assert findings == (await before.status("ChangeRequest", change.metadata.name)).get("findings")

@@ -57,7 +57,7 @@ def describe_gap(recorded: DeliveryRecords | None, since: datetime) -> str:
     if archived_before is not None and since < archived_before:
         return (
             f"Deleted promotions from before {archived_before:%Y-%m-%d} are not counted, because their audit records "
-            "are archived: run lockflight report cadence with --archive."
+            "are archived: the report on the cadence reads them with --archive."
         )
     return ""
 
