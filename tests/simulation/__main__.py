@@ -12,6 +12,7 @@ import tempfile
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -50,8 +51,6 @@ def main() -> int:
     """Exits with 1 after a finding. With --without-gates and --with-faults, it does so if one was not noticed."""
     parser = _parser()
     options = parser.parse_args()
-    if options.with_faults:
-        return _try_faults(options)
     if options.source or options.undo:
         if "SIMULATED_SOURCE" not in os.environ:
             return _run_with_other_source(parser, options)
@@ -59,6 +58,8 @@ def main() -> int:
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.CRITICAL))
     gc.freeze()
     gc.set_threshold(50_000)
+    if options.with_faults:
+        return _try_faults(options)
     if options.seed is not None:
         return _replay(options)
     summary, kept = Summary(), []
@@ -154,6 +155,11 @@ def _run_with(source: Path, arguments: list[str], **options: Any) -> subprocess.
     return subprocess.run(command, env=environment, check=False, text=True, **options)
 
 
+@cache
+def _is_sound(seed: str) -> bool:
+    return not play_seed(seeds_in(seed)[0]).outcome.findings
+
+
 def _try_faults(options: argparse.Namespace) -> int:
     print("| fault | with it |\n|---|---|", flush=True)
     unnoticed, seeds = 0, ",".join(map(str, options.seeds or FIXED))
@@ -163,6 +169,9 @@ def _try_faults(options: argparse.Namespace) -> int:
             arguments = ["--source", folder, "--seeds", seeds, "--first", "--jobs", str(options.jobs)]
             lines = _run_with(Path(folder), arguments, stdout=subprocess.PIPE).stdout.splitlines()
         result = next((each for each in lines if each.startswith("seed ")), None)
+        if result is not None and not _is_sound(result.split()[1]):
+            print(f"| {fault.effect} | PROVES NOTHING: {result.split()[1]} has a finding without it, too |", flush=True)
+            return 1
         unnoticed += result is None
         print(f"| {fault.effect} | {result or 'NOT NOTICED'} |", flush=True)
     return int(bool(unnoticed))

@@ -42,7 +42,7 @@ def seeds_in(text: str) -> list[Seed]:
 
 
 FIXED = seeds_in(
-    "process:166,1974,3047,5062,9654,mistakes:0-4,mixed:4,"
+    "process:1511,3047,166,9654,mistakes:0-4,mixed:4,"
     "story:1-4,6,7,9-13,17,19-23,25-30,32-38,44,45,47,48,60,68,70,71,129"
 )
 """What ``make test`` plays."""

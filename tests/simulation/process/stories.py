@@ -7,7 +7,7 @@ are scattered over the whole history, also into the middle of deployments.
 
 import itertools
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -63,7 +63,24 @@ Steps = list[Step]
 
 
 def history_of(seed: int, plots: int = 2) -> History:
-    return History(settings_of(seed), tuple(_Author(seed).write(plots)))
+    return History(settings_of(seed), tuple(_with_twins(_Author(seed).write(plots), seed)))
+
+
+def _with_twins(steps: Steps, seed: int) -> Iterator[Step]:
+    """Some fixes get a second change, which the same people approve, before that one is edited.
+
+    The operator then knows their rights from the first one. Drawn separately, so that it changes no other steps.
+    """
+    draw, routes = random.Random(f"twins {seed}").random, {}  # noqa: S311 - it has to be repeatable
+    for each in steps:
+        release = each.arguments.get("release")
+        if each.action == "change":
+            routes[release] = each.arguments.get("kind")
+        is_edit = each.action == "edit_change" and each.arguments.get("plan") and not each.within
+        if is_edit and routes.get(release) in ("Hotfix", "Replacement") and draw() < 0.5:
+            yield step("wait_for", release=release)
+            yield from (step("change", release=release, kind=routes[release]), step("approve", release=release))
+        yield each
 
 
 def long_history_of(seed: int) -> History:

@@ -156,11 +156,20 @@ def waits(facts: Facts, promotion: Promotion, why: str, forecast: datetime | Non
         invariant, kind = (18, "an urgent start") if waiting else (17, "a start that is due")
         facts.expect(invariant, kind, False, f"nothing stands in the way of {promotion.name}, but: {why}")
     elif due is not None and due == first_time(facts, promotion, now, is_strict=False):
+        if _may_get_a_route(facts, promotion, now):
+            # The forecast assumes that people do their part, after which it need not wait for its train.
+            return bool(certain)
         is_right = forecast is not None and abs(forecast - due) <= TOLERANCE
         route = next(iter(Case(facts, promotion, now, is_strict=True).routes), "Train")
         kind = f"the forecast for {'a rollback' if promotion.is_rollback else f'route {route}'}"
         facts.expect(17, kind, is_right, f"{promotion.name} can start at {due}, but the forecast says {forecast}")
     return bool(certain)
+
+
+def _may_get_a_route(facts: Facts, promotion: Promotion, now: datetime) -> bool:
+    changes = facts.changes_for(promotion.release)
+    asks = any(each.type != "Normal" or each.spec.keys() & {"hotfix", "replaces"} for each in changes)
+    return bool(asks or promotion.release.base) and not Case(facts, promotion, now, is_strict=True).routes
 
 
 def _waiting_for_approval(facts: Facts, urgent: Promotion, now: datetime) -> bool:
