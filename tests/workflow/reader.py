@@ -1,5 +1,6 @@
 """People who know nothing about routes, and only run the commands that Lockflight prints."""
 
+import re
 import shlex
 from collections import Counter
 from collections.abc import AsyncIterator, Mapping
@@ -17,6 +18,8 @@ _EXPLAINING = ("why", "plan")
 _LEFT_OUT = ("attest", "release", "board", "calendar", "cab", "bring-back")
 """What CI does, what only shows an overview, and what is about another release."""
 _MAX_COMMANDS = 20
+_FOR_INCIDENTS = re.compile(r"in\s+an\s+incident,\s+run.*?INCIDENT", re.DOTALL)
+"""A reader who has no incident passes over this."""
 
 
 class Reader:
@@ -40,7 +43,7 @@ class Reader:
 
     async def obey(self, text: str) -> None:
         """Run all commands in a message, in their order."""
-        for _, line in recommended_in(text):
+        for _, line in recommended_in(_FOR_INCIDENTS.sub("", text)):
             await self._run(line)
 
     def forecast(self) -> datetime:
@@ -52,7 +55,7 @@ class Reader:
     async def _advice(self, question: str, asked: set[str]) -> AsyncIterator[str]:
         asked.add(question)
         self._answer = await self._company.run("jo", question)
-        for command, line in recommended_in(self._answer):
+        for command, line in recommended_in(_FOR_INCIDENTS.sub("", self._answer)):
             if command not in _EXPLAINING:
                 yield line
             elif line not in asked and self._release in line:

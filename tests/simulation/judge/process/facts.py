@@ -228,7 +228,10 @@ class Facts(Verdicts):
     def train_of(self, release: Release, change: Change | None, now: datetime) -> int:
         """If the change gets what it asks for."""
         replaces = change.spec.get("replaces") if change else None
-        return self.calendar.number_of(replaces["train"]) if replaces else self.calendar.not_missed(release.train, now)
+        replaced = self.calendar.number_of(replaces["train"]) if replaces else None
+        # A replacement that misses that train takes its own.
+        is_in_time = replaced is not None and now < self.calendar.train(replaced).until
+        return replaced if is_in_time else self.calendar.not_missed(release.train, now)
 
     # What people write
 
