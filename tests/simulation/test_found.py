@@ -39,6 +39,14 @@ BACKED_OUT_AFTER_THE_BACKUP = (
     step("restore"),
 )
 HISTORIES = {
+    "drift is corrected after a back-out that left a component to whoever had rolled it back": (
+        Rules(metrics=True, corrects_drift=True),
+        *shipped("1.0.0", "first", components=("app", "web")),
+        step("wait", minutes=3),
+        *shipped("1.1.0", "second", components=("app", "web")),
+        step("roll_back_by_hand"),
+        step("wait", minutes=15),
+    ),
     "a rollback by hand while metrics are measured": (
         Rules(metrics=True),
         *shipped("1.0.0", "first"),

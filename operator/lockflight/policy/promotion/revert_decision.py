@@ -11,7 +11,9 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftState, DriftStatus
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import hold_in_force
+from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.gates import evaluate
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.records import audit_subject
@@ -65,6 +67,20 @@ def why_not_reverted(  # noqa: PLR0913
     if last_revert.tries >= MAX_TRIES:
         return f"{gave_up_message(row)}; then run: {redeploy_command(target, environment)}"
     return "" if now - last_revert.last_at < interval else None
+
+
+def why_not_restorable(s: Snapshot, target: TargetStatus, drift: Drift) -> str | None:
+    """Return why a revert would bring back another release than the target shows; None if it would not.
+
+    A back-out leaves a component alone that somebody has changed by hand, so its last revision is the failed one.
+    """
+    history = TargetHistory.of(s)
+    shown = {each.helm_release: each.release_digest for each in revisions_from_status(target)}
+    for revision in (each for each in s.revisions if (each.helm_release, each.revision) in drift.to_roll_back):
+        is_other_release = revision.release_digest not in ("", shown.get(revision.helm_release))
+        if is_other_release and not history.is_verified(revision):
+            return f"that would bring back {revision.version} of {revision.helm_release}, which was not verified here"
+    return None
 
 
 def redeploy_command(target: TargetStatus, environment: Environment) -> str:

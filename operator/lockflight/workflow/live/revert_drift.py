@@ -31,6 +31,7 @@ from lockflight.policy.promotion.revert_decision import (
     redeploy_command,
     revert_is_requested,
     revert_record,
+    why_not_restorable,
     why_not_reverted,
 )
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -121,6 +122,9 @@ async def _revert_if_allowed(  # noqa: PLR0913
     if not isinstance(current_drift, Drift) or current_drift.digest != drift.digest:
         # The drift has changed meanwhile. The next round checks again.
         return environment
+    if unverified := why_not_restorable(read.snapshot, target, current_drift):
+        message = f"{unverified}: {redeploy_command(target, environment)}"
+        return await _report_not_reverted(deps, environment, row, target, message)
     if data_loss := await _find_data_loss(deps, target, current_drift):
         return await _report_not_reverted(deps, environment, row, target, data_loss)
     await deps.fence()
