@@ -157,7 +157,8 @@ test-tickets: setup ## Test the connector with stand-ins of ServiceNow and Jira,
 real-node: setup ## Build what `lockflight dev up --real-node` runs: kubelet, containerd, the operator's image (Linux)
 	@.venv/bin/python tools/build_node.py
 
-test-real-node: real-node ## Run the main tests on a node that runs containers (Linux, as root)
+test-real-node: real-node ## Run the main tests on a node that runs containers (Linux, as root, with PostgreSQL installed)
+	@.venv/bin/python tools/build_database.py
 	@$(RUN) pytest tests/real_node -p no:randomly $(ARGS)
 
 check: setup ## Check style, types, architecture, generated files, and the Go programs

@@ -3,6 +3,7 @@
 import os
 import shutil
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from lockflight.devcluster.cluster import Cluster
 from lockflight.devcluster.node.requirements import image, push
 from lockflight.devcluster.state import default_state
 from tests.newcomer import ROOT, Newcomer, readme_commands
+from tests.real_node.ledger import Ledger
 
 CHART = "charts/sample-app"
 
@@ -29,6 +31,11 @@ class ReadmeUser(Newcomer):
     def attach(self) -> Cluster:
         """Connect to the user's cluster."""
         return Cluster.attach(default_state(self.cluster))
+
+    def python_image(self) -> str:
+        """The operator's image."""
+        path = "jsonpath={.spec.template.spec.containers[0].image}"
+        return self.attach().kubectl("get", "deployment/lockflight", "-n", "lockflight-system", "-o", path)
 
     def kubectl(self, *arguments: str) -> str:
         """Run kubectl as admin. Return its output."""
@@ -53,9 +60,31 @@ def user(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ReadmeUser]:
         newcomer.dev("down", "--purge")
 
 
+@pytest.fixture(scope="module")
+def ledger(
+    user: ReadmeUser, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Ledger]:
+    """A stack that is not installed yet, named after the module: "on-call" for test_on_call.py."""
+    cluster, name = user.attach(), request.path.stem.removeprefix("test_").replace("_", "-")
+    database = push(cluster.registry, image("postgres"), "library/postgres", "1")
+    stack = Ledger(cluster, name, tmp_path_factory.mktemp(name), image=user.python_image(), database_image=database)
+    yield stack
+    stack.uninstall()
+
+
 def copy_sample_app(folder: Path, image: str) -> Path:
     """Copy the chart of the sample application, with another image."""
     shutil.copytree(ROOT / CHART, folder)
     values = yaml.safe_load((folder / "values.yaml").read_text()) | {"image": image}
     (folder / "values.yaml").write_text(yaml.safe_dump(values))
     return folder
+
+
+def process_in_pod(module: str, pod: str) -> Path:
+    """Return `/proc/PID` of the process that runs a Python module in the pod with this UID."""
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(FileNotFoundError, ProcessLookupError):
+            if pod in (process / "cgroup").read_text() and module in (process / "cmdline").read_text().split("\0"):
+                return process
+    msg = f"no process runs {module} in pod {pod}"
+    raise AssertionError(msg)

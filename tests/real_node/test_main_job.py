@@ -1,19 +1,13 @@
 """The main job of README.md in real containers: the operator, the application, and the Jobs that verify it."""
 
 import json
-from contextlib import suppress
 from pathlib import Path
 
 from lockflight.devcluster.node.outside import PROXY_PORT
 from tests.e2e.stack import SMOKE, Stack
-from tests.real_node.conftest import ReadmeUser
+from tests.real_node.conftest import ReadmeUser, process_in_pod
+from tests.real_node.ledger import RESTRICTED
 
-RESTRICTED = {
-    "allowPrivilegeEscalation": False,
-    "capabilities": {"drop": ["ALL"]},
-    "runAsNonRoot": True,
-    "seccompProfile": {"type": "RuntimeDefault"},
-}
 SANDBOXED = {"Uid": "65532", "NoNewPrivs": "1", "Seccomp": "2", "CapEff": "0000000000000000"}
 """The kernel's restrictions for a process with the security context of the operator's chart."""
 
@@ -43,7 +37,8 @@ def test_the_operator_runs_with_the_security_context_of_its_chart(user: ReadmeUs
     (container,) = pod["status"]["containerStatuses"]
     assert container["ready"]
     assert container["restartCount"] == 0
-    status = read_process_status("lockflight.main", pod["metadata"]["uid"])
+    lines = (process_in_pod("lockflight.main", pod["metadata"]["uid"]) / "status").read_text().splitlines()
+    status = dict(line.split(":\t", 1) for line in lines if ":\t" in line)
     assert {name: status[name].split()[0] for name in SANDBOXED} == SANDBOXED
     assert "leading" in user.dev("logs")
 
@@ -55,9 +50,7 @@ def test_pods_cannot_use_the_proxy_of_containerd(user: ReadmeUser) -> None:
 
 
 def test_a_promotion_fails_if_a_verification_job_exits_with_an_error(user: ReadmeUser, tmp_path: Path) -> None:
-    cluster = user.attach()
-    image = "jsonpath={.spec.template.spec.containers[0].image}"
-    python = cluster.kubectl("get", "deployment/lockflight", "-n", "lockflight-system", "-o", image)
+    cluster, python = user.attach(), user.python_image()
     script = "import sys; print('2 of 40 cases failed'); sys.exit(3)"
     container = {"name": "cases", "image": python, "command": ["python", "-c", script], "securityContext": RESTRICTED}
     pod = {"spec": {"restartPolicy": "Never", "containers": [container]}}
@@ -90,14 +83,3 @@ def test_pods_run_again_after_the_cluster_was_down(user: ReadmeUser) -> None:
 
     assert "node" in user.dev("status")
     user.kubectl("rollout", "status", "deploy/shop-app", "-n", "shop-production", "--timeout=180s")
-
-
-def read_process_status(module: str, pod: str) -> dict[str, str]:
-    """Return `/proc/PID/status` of the process that runs a Python module in a pod."""
-    for process in Path("/proc").glob("[0-9]*"):
-        with suppress(FileNotFoundError, ProcessLookupError):
-            if pod in (process / "cgroup").read_text() and module in (process / "cmdline").read_text().split("\0"):
-                lines = (process / "status").read_text().splitlines()
-                return dict(line.split(":\t", 1) for line in lines if ":\t" in line)
-    msg = f"no process runs {module} in pod {pod}"
-    raise AssertionError(msg)

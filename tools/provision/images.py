@@ -5,9 +5,11 @@ from __future__ import annotations
 import hashlib
 import json
 import platform
+import re
 import shutil
+import subprocess
 import tarfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -55,6 +57,21 @@ class Image:
         index = {"schemaVersion": 2, "manifests": [_put(blobs, f"{_TYPE}.manifest.v1+json", manifest)]}
         (layout / "oci-layout").write_text('{"imageLayoutVersion": "1.0.0"}')
         (layout / "index.json").write_text(json.dumps(index))
+
+
+def copy_libraries(programs: Iterable[Path], root: Path) -> None:
+    """Copy the shared libraries of the programs from this machine into `root`, including the dynamic linker."""
+    for library in {found for program in programs for found in _libraries(program)}:
+        # Some wheels contain their own libraries.
+        if not library.is_relative_to(root):
+            target = root / library.relative_to("/")
+            target.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(library, target)
+
+
+def _libraries(program: Path) -> Iterator[Path]:
+    listed = subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout
+    yield from (Path(found) for found in re.findall(r"(/\S+) \(0x", listed))
 
 
 def _owned_by_root(file: tarfile.TarInfo) -> tarfile.TarInfo:

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import json
-import re
 import shutil
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from provision.environment import RUNTIME_LOCK, Environment
 from provision.files import digest, write_text
-from provision.images import Image
+from provision.images import Image, copy_libraries
 from provision.steps import Step
 
 _EXCLUDES = "tools/image-excludes.txt"
@@ -111,12 +110,7 @@ class OperatorImage:
         """Copy the shared libraries that Python, its extension modules, and git need."""
         programs = [next((self._files / "usr/local/bin").glob("python*")), *self._files.rglob("*.so")]
         programs += [self._files / "usr/bin/git", *self._files.rglob("git-remote-http")]
-        for library in {found for program in programs for found in _libraries(program)}:
-            # Some wheels contain their own libraries.
-            if not library.is_relative_to(self._files):
-                target = self._files / library.relative_to("/")
-                target.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy(library, target)
+        copy_libraries(programs, self._files)
 
     def _install(self, step: Step, library: Path) -> None:
         """Install the packages of the lock file and Lockflight itself from wheels, as the Dockerfile does."""
@@ -145,9 +139,3 @@ class OperatorImage:
         (etc / "nsswitch.conf").write_text("passwd: files\ngroup: files\nhosts: files dns\n")
         for folder in ("tmp", "var/cache", "var/lib", "proc", "sys", "dev"):
             (self._files / folder).mkdir(parents=True, exist_ok=True)
-
-
-def _libraries(program: Path) -> Iterator[Path]:
-    """Yield the shared libraries of a program, including the dynamic linker."""
-    listed = subprocess.run(["ldd", program], capture_output=True, text=True, check=False).stdout
-    yield from (Path(found) for found in re.findall(r"(/\S+) \(0x", listed))
