@@ -14,7 +14,7 @@ image:
 
 imagePullSecrets: []
 
-# 1, or 0 if you run the operator outside of the cluster, as the demo does.
+# 2 adds a standby; see docs/install.md. 0 if you run the operator outside of the cluster, as the demo does.
 replicas: 1
 
 serviceAccount:

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
+from http import HTTPStatus
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal
 
@@ -42,6 +43,7 @@ from lockflight.ports.errors import PortError
 log = structlog.get_logger()
 
 _PAUSE: Final = 5.0
+_PAUSE_AFTER_STANDBY: Final = 1.0
 _READ_TIMEOUT: Final = 3600.0
 """Watches are silent for a long time."""
 
@@ -111,6 +113,10 @@ class Agent:
             except (KeyError, TypeError, ValueError) as problem:
                 log.warning("the hub sent something invalid", problem=repr(problem))
             except (aiohttp.ClientError, OSError, TimeoutError) as problem:
+                if getattr(problem, "status", None) == HTTPStatus.MISDIRECTED_REQUEST:
+                    log.debug("the operator that answered is not the leader")
+                    await asyncio.sleep(_PAUSE_AFTER_STANDBY)
+                    continue
                 log.warning("cannot connect to the hub", hub=self._settings.hub_url, problem=self._explain(problem))
             await asyncio.sleep(_PAUSE)
 

@@ -289,7 +289,7 @@ async def operator(
                 healthy=vitals.healthy,
                 ready=vitals.ready,
                 exposition=partial(_exposition, vitals, backups, metrics),
-                agents=tunnels.accept,
+                agents=vitals.only_as_leader(tunnels.accept),
             ),
         )
 

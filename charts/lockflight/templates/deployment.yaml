@@ -1,5 +1,12 @@
-# One replica. Recreate keeps the interruption short, and the leader Lease prevents two active operators. A
-# PodDisruptionBudget over one replica would only block node drains, so there is none.
+{{- $replicas := dig "replicas" 1 .Values.AsMap | int }}
+{{- if and (gt $replicas 1) (eq .Values.archive.kind "Directory") }}
+{{- with lookup "v1" "PersistentVolumeClaim" .Release.Namespace .Values.archive.directory.claimName }}
+{{- if and .spec (not (has "ReadWriteMany" .spec.accessModes)) }}
+{{- fail "replicas: the standby could not mount the archive on another node: use a claim with ReadWriteMany, or archive.kind S3" }}
+{{- end }}
+{{- end }}
+{{- end }}
+# The leader Lease keeps a second replica on standby. With Recreate, an older version never takes over from a newer one.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -12,7 +19,7 @@ metadata:
     lockflight.dev/chart-contents: {{ include "lockflight.contents" . }}
   {{- end }}
 spec:
-  replicas: {{ dig "replicas" 1 .Values.AsMap }}
+  replicas: {{ $replicas }}
   strategy: {type: Recreate}
   selector:
     matchLabels: {{- include "lockflight.selector" . | nindent 6 }}
@@ -36,6 +43,17 @@ spec:
       {{- end }}
       {{- with include "lockflight.scheduling" . | trim }}
       {{- nindent 6 . }}
+      {{- end }}
+      {{- if gt $replicas 1 }}
+      topologySpreadConstraints:
+      {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+      # Only a preference, so that both also run where there is one zone, or while the other zone is down.
+      - maxSkew: 1
+        topologyKey: {{ . }}
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels: {{- include "lockflight.selector" $ | nindent 12 }}
+      {{- end }}
       {{- end }}
       securityContext:
         runAsNonRoot: true
@@ -210,3 +228,18 @@ spec:
         # Without items, because the key url is optional.
         secret: {secretName: {{ . | quote }}}
       {{- end }}
+{{- /* Over one replica, a budget would only block node drains. */}}
+{{- if gt $replicas 1 }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: lockflight
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "lockflight.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {{- include "lockflight.selector" . | nindent 6 }}
+{{- end }}

@@ -3,6 +3,7 @@
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import timedelta
+from http import HTTPStatus
 
 from aiohttp import web
 
@@ -13,6 +14,7 @@ from lockflight.workflow.runtime.keys import Key
 from lockflight.workflow.runtime.store import Store
 
 _Handler = Callable[[web.Request], Awaitable[web.Response]]
+_StreamHandler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +35,7 @@ class Http:
         healthy: Callable[[], Answer],
         ready: Callable[[], Answer],
         exposition: Callable[[], bytes],
-        agents: Callable[[web.Request], Awaitable[web.StreamResponse]],
+        agents: _StreamHandler,
     ) -> None:
         """``agents`` handles the connections of agents in other clusters."""
         app = web.Application()
@@ -101,6 +103,16 @@ class Vitals:
         if not self.listed:
             return Answer(ok=False, explanation="still listing")
         return Answer(ok=True, explanation="leader" if self.leading else "standby")
+
+    def only_as_leader(self, handler: _StreamHandler) -> _StreamHandler:
+        """Send agents away from a standby. They try again, until the Service connects them with the leader."""
+
+        async def handle(request: web.Request) -> web.StreamResponse:
+            if not self.leading:
+                return web.Response(status=HTTPStatus.MISDIRECTED_REQUEST, text="this operator is the standby\n")
+            return await handler(request)
+
+        return handle
 
     def record(self) -> None:
         """Update the gauges."""

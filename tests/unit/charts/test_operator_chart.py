@@ -140,6 +140,16 @@ def test_one_replica_is_replaced_never_doubled() -> None:
     assert (spec["replicas"], spec["strategy"]) == (1, {"type": "Recreate"})
 
 
+def test_a_standby_is_spread_over_zones_and_has_a_disruption_budget() -> None:
+    objects = template("lockflight", {"replicas": 2})
+    deployment, budget = (find(objects, kind, "lockflight")["spec"] for kind in ("Deployment", "PodDisruptionBudget"))
+    zones, nodes = deployment["template"]["spec"]["topologySpreadConstraints"]
+    assert (deployment["replicas"], budget["maxUnavailable"]) == (2, 1)
+    assert (zones["topologyKey"], nodes["topologyKey"]) == ("topology.kubernetes.io/zone", "kubernetes.io/hostname")
+    assert zones["labelSelector"] == budget["selector"] == deployment["selector"]
+    assert "lockflight" not in names(template("lockflight"), "PodDisruptionBudget")
+
+
 def test_settings_reach_the_operator_as_environment() -> None:
     (container,) = find(template("lockflight", VARIANTS["everything on"]), "Deployment", "lockflight")["spec"][
         "template"
@@ -249,7 +259,7 @@ def test_a_server_older_than_the_policies_is_refused() -> None:
         ({"settings": {"logLevel": "loud"}}, "logLevel"),
         ({"settings": {"helmConcurrency": 0}}, "helmConcurrency"),
         ({"settings": {"surprise": 1}}, "surprise"),
-        ({"replicas": 2}, "replicas"),
+        ({"replicas": 3}, "replicas"),
         ({"serviceAccount": {"name": "Not A Name"}}, "name"),
         ({"networkPolicy": {"egressPorts": ["https"]}}, "egressPorts"),
         ({"admission": {"enabled": "yes"}}, "enabled"),

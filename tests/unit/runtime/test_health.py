@@ -6,6 +6,7 @@ from datetime import timedelta
 import aiohttp
 import pytest
 from aiohttp import web
+from aiohttp.test_utils import make_mocked_request
 
 from lockflight.devcluster.state import free_port
 from lockflight.handlers.health import Answer, Http, Vitals
@@ -79,6 +80,13 @@ async def test_gauges_show_queue_watches_and_objects(scene: Scene) -> None:
 
 async def _nobody(_: web.Request) -> web.Response:
     return web.Response(status=403)
+
+
+async def test_only_the_leader_accepts_agents(scene: Scene) -> None:
+    accept, request = scene.vitals.only_as_leader(_nobody), make_mocked_request("GET", "/clusters/east/agent")
+    assert (await accept(request)).status == 421
+    scene.vitals.leading = True
+    assert (await accept(request)).status == 403
 
 
 @pytest.fixture
