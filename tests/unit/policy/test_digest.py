@@ -1,11 +1,13 @@
 """Digests: the same for the same content, and different for any other."""
 
+import hashlib
 import json
 import tracemalloc
 from typing import Any
 
 import pytest
-from hypothesis import given
+import rfc8785
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from lockflight.api.changerequest import ChangePlan
@@ -44,6 +46,14 @@ def test_the_order_of_keys_does_not_matter(value: dict[str, Any]) -> None:
 @given(values)
 def test_a_round_trip_through_json_does_not_matter(value: dict[str, Any]) -> None:
     assert canonical_digest(json.loads(json.dumps(value))) == canonical_digest(value)
+
+
+@given(values)
+@example({"text": "".join(map(chr, range(0x100))) + "\u2028\U0001f600", "b": [True, None, (2**53 - 1,)], "B": {}})
+@example({"\uffff": 1, "\U0001f600": 2})
+@example({"numbers": [1.0, 1e21, -0.0]})
+def test_any_implementation_of_rfc_8785_has_the_same_digest(value: dict[str, Any]) -> None:
+    assert canonical_digest(value) == f"sha256:{hashlib.sha256(rfc8785.dumps(value)).hexdigest()}"
 
 
 @given(values, values)

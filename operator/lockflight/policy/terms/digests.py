@@ -10,6 +10,9 @@ import rfc8785
 from lockflight.api.changerequest import ChangePlan
 from lockflight.api.release import Release
 
+_MAX_SAFE_INTEGER: Final = 2**53 - 1
+_PLAIN_JSON: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False, sort_keys=True, separators=(",", ":"))
+
 
 def canonical_digest(value: Any, *, strict: bool = False) -> str:
     """Return ``sha256:…`` over the canonical JSON of ``value``. Raises ValueError naming the invalid field.
@@ -17,7 +20,7 @@ def canonical_digest(value: Any, *, strict: bool = False) -> str:
     ``strict``: large integers are invalid, too, so that any implementation of RFC 8785 can check the digest.
     """
     try:
-        return "sha256:" + hashlib.sha256(rfc8785.dumps(value)).hexdigest()
+        return "sha256:" + hashlib.sha256(_canonical_json(value)).hexdigest()
     except ValueError as problem:
         if isinstance(problem, rfc8785.IntegerDomainError) and not strict:
             # RFC 8785 has no integers beyond 2^53, but CRDs do: maximum: 9223372036854775807. No JSON begins like this.
@@ -26,6 +29,26 @@ def canonical_digest(value: Any, *, strict: bool = False) -> str:
         location, cause = _invalid_field(value) or ("", problem)
         msg = f"{location or 'the value'} cannot be written as canonical JSON: {cause}"
         raise ValueError(msg) from problem
+
+
+def _canonical_json(value: Any) -> bytes:
+    return _PLAIN_JSON.encode(value).encode() if _is_plain(value) else rfc8785.dumps(value)
+
+
+def _is_plain(value: Any) -> bool:
+    """Whether the module json, which is much faster, writes the value as RFC 8785 does.
+
+    They differ in fractions, in large integers, and in the order of keys beyond ASCII.
+    """
+    kind = type(value)
+    if kind is dict:
+        for key, item in value.items():
+            if type(key) is not str or not key.isascii() or not (type(item) is str or _is_plain(item)):
+                return False
+        return True
+    if kind is list or kind is tuple:
+        return all(map(_is_plain, value))
+    return isinstance(value, str) or value is None or kind is bool or (kind is int and abs(value) <= _MAX_SAFE_INTEGER)
 
 
 def _invalid_field(value: Any, path: str = "") -> tuple[str, ValueError] | None:
