@@ -67,7 +67,7 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
         raise
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
     if app.as_data:
-        output.show_data(app, _dump(current, read_fates(app)) | ({"internalErrors": errors} if errors else {}))
+        output.show_data(app, _dump(app, current, read_fates(app)) | ({"internalErrors": errors} if errors else {}))
     else:
         _explain(app, current, root, everything=everything)
         _show_displaced(app, current.spec.release_ref.name)
@@ -78,11 +78,15 @@ def _internal_errors(app: App, release: str, promotions: Sequence[Promotion]) ->
     """What the operator fails to reconcile: the release, its changes, the promotions, or their environments."""
     objects: list[Living | None] = [*promotions, *(_environment_of(app, each) for each in promotions)]
     objects.append(readable_release(app, release))
-    with suppress(ForbiddenError):
-        named = {promotion_view.change_of(each) for each in promotions}
-        changes = list_all(app, ChangeRequest, app.namespace)
-        objects += (each for each in changes if each.spec.release == release or each.metadata.name in named)
+    named = {promotion_view.change_of(each) for each in promotions}
+    objects += (each for each in _changes(app) if each.spec.release == release or each.metadata.name in named)
     return list(dict.fromkeys(error for each in objects if each is not None and (error := internal_error_of(each))))
+
+
+def _changes(app: App) -> Sequence[ChangeRequest]:
+    with suppress(ForbiddenError):
+        return list_all(app, ChangeRequest, app.namespace)
+    return ()
 
 
 def _explain_release(app: App, release: str, root: str, *, everything: bool) -> None:
@@ -95,7 +99,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     if app.as_data:
         stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
         fates = read_fates(app)
-        items = [_dump(each, fates) for each in shown]
+        items = [_dump(app, each, fates) for each in shown]
         problems = {name: found for name, found in (("stops", stops), ("internalErrors", errors)) if found}
         output.show_data(
             app, {"release": release, "items": items, **problems} | ({"route": route.dump()} if route else {})
@@ -116,9 +120,9 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
         output.note(f"{release} has no open promotion; to see what an environment needs: {command}")
 
 
-def _dump(promotion: Promotion, fates: Fates) -> dict[str, object]:
+def _dump(app: App, promotion: Promotion, fates: Fates) -> dict[str, object]:
     fate = fates.of_promotion(promotion)
-    return promotion_view.dump(promotion) | ({"fate": fate.dump()} if fate is not None else {})
+    return promotion_view.dump(promotion, _changes(app)) | ({"fate": fate.dump()} if fate is not None else {})
 
 
 def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
@@ -137,7 +141,7 @@ def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:
     fates, zone = read_fates(app), zone_of_stack(app, root)
     output.heading(promotion_view.title(current, fates.of_promotion(current)))
-    gates = promotion_view.gates(current, zone, everything=everything)
+    gates = promotion_view.gates(current, zone, everything=everything, changes=_changes(app))
     for text in since_then(current, fates, zone):
         output.line(text, 2)
     for text in (*promotion_view.summary(current, _environment_of(app, current)), *describe_tools(current)):

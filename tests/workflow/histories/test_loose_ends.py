@@ -79,3 +79,19 @@ async def test_nobody_is_told_to_abort_a_promotion_that_has_ended(company):
     assert "abort again" in company.read("why", promotion).output
     await company.run("jo", "abort again")
     assert "abort again" not in company.read("why", promotion).output
+
+
+@pytest.mark.parametrize("has_change", [True, False], ids=["its change is canceled", "it is aborted without one"])
+async def test_nobody_is_told_to_raise_a_change_that_exists(company, has_change):
+    release = await company.build("payments", "1.1.0")
+    if has_change:
+        await company.ask("first", release, "HelmRollback")
+    promotion = await company.promote(release, "production")
+    await company.settle()
+    await company.run("jo", "change cancel first --reason wrong" if has_change else f"abort {promotion}")
+    options = f"--release {release} --env production"
+    assert options in company.read("why", promotion).output
+    await company.run("jo", f"change new {options} --assessment small --security-impact none")
+    told = company.read("why", promotion).output
+    assert options not in told
+    assert f"({release}-production)" in told

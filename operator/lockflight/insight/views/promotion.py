@@ -1,7 +1,7 @@
 """What a promotion is waiting for, what to do about each closed gate, and when it can start."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import tzinfo
 from typing import Final
@@ -9,6 +9,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import AnalysisState, WatchStatus
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
@@ -213,11 +214,12 @@ _NEEDS_EDIT: Final = (
 _MISSING_ROLE: Final = re.compile(r"\bmore of role ([a-z0-9-]+)")
 
 
-def next_step(gate: GateStatus, promotion: Promotion) -> str:
+def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRequest] = ()) -> str:
     """What to do about a closed gate, on one line.
 
     Empty for an unknown gate, and if its message says what to do, or names the gate that does. Once the promotion
-    has ended, only a gate that denied it has a next step.
+    has ended, only a gate that denied it has a next step. Nobody is told to raise a change if one of the stack's
+    ``changes`` can take its place.
     """
     has_ended = promotion.status.phase is not None and promotion.status.phase.final
     if gate.name in waiting_for_cluster(promotion) or (has_ended and gate.outcome is not Outcome.DENIED):
@@ -228,6 +230,8 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
     step = _BY_REASON.get(gate.reason) or _BY_GATE.get(gate.name, "")
     if (gate.name, gate.reason) == (reasons.BINDING, reasons.CANNOT_EVALUATE):
         step = _READ_AGAIN
+    if _RAISE in step and (others := _other_open_changes(promotion, changes)):
+        step = f"another change is open for this release ({', '.join(others)}); {_how_to_switch(promotion)}"
     incomplete = [other.name for other in promotion.status.gates if other.reason in _NEEDS_EDIT]
     if gate.reason == reasons.APPROVALS_MISSING and incomplete:
         return (
@@ -252,17 +256,41 @@ def next_step(gate: GateStatus, promotion: Promotion) -> str:
     )
 
 
+def _other_open_changes(promotion: Promotion, changes: Iterable[ChangeRequest]) -> list[str]:
+    """The names of the unused changes that ask for what the promotion does, without its own."""
+    spec, environment = promotion.spec, promotion.spec.environment_ref.name
+    own = {change_of(promotion), *(gate.change for gate in promotion.status.gates)}
+    return sorted(
+        each.metadata.name
+        for each in changes
+        if (each.spec.release, each.spec.removes) == (spec.release_ref.name, spec.action is Action.REMOVE)
+        and environment in each.spec.environments
+        and each.metadata.name not in own
+        and not (each.status.phase is not None and each.status.phase.ended)
+        and all(use.environment != environment for use in each.status.used_by)
+    )
+
+
+def _how_to_switch(promotion: Promotion) -> str:
+    """How to go on under another change."""
+    if promotion.status.phase is None or not promotion.status.phase.final:
+        return "abort this promotion, and request a new one under that change: lockflight -n {stack} abort {name}"
+    if promotion.spec.action is Action.DEPLOY:
+        return "see what is left to do: lockflight -n {stack} plan {release} --env {environment}"
+    return "request a new promotion under that change"
+
+
 def _says_what_to_do(message: str) -> bool:
     return "lockflight -n " in message or "kubectl -n " in message or _OTHER_GATE in message
 
 
-def _next_step_for_programs(gate: GateStatus, promotion: Promotion) -> str:
+def _next_step_for_programs(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRequest]) -> str:
     """Like ``next_step``, but also where people read it elsewhere: in the message, or at another gate."""
     if _says_what_to_do(gate.message):
         return gate.message
     if gate.name in waiting_for_cluster(promotion):
         return _BY_REASON[reasons.CLUSTER_NOT_READY]
-    return next_step(gate, promotion)
+    return next_step(gate, promotion, changes)
 
 
 def _change_to_act_on(gate: GateStatus, promotion: Promotion) -> tuple[str, str]:
@@ -448,11 +476,13 @@ def logs(promotion: Promotion) -> Iterator[tuple[str, list[str]]]:
             yield f"Log of verification {row.name}", row.log.splitlines()[-_LOG_LINES:]
 
 
-def gates(promotion: Promotion, zone: tzinfo | None = None, *, everything: bool = False) -> list[GateView]:
+def gates(
+    promotion: Promotion, zone: tzinfo | None = None, *, everything: bool = False, changes: Sequence[ChangeRequest] = ()
+) -> list[GateView]:
     """The gates, closed ones first; only with ``everything`` those that do not apply or ``waiting_for_cluster``."""
     unjudged = waiting_for_cluster(promotion)
     return [
-        _gate(promotion, gate, zone)
+        _gate(promotion, gate, zone, changes)
         for gate in sorted_gates(promotion.status.gates)
         if everything or (gate.outcome is not Outcome.NOT_APPLICABLE and gate.name not in unjudged)
     ]
@@ -464,12 +494,16 @@ def waiting_for_cluster(promotion: Promotion) -> list[str]:
     return [gate.name for gate in promotion.status.gates if gate.name in unjudged]
 
 
-def _gate(promotion: Promotion, gate: GateStatus, zone: tzinfo | None) -> GateView:
+def _gate(promotion: Promotion, gate: GateStatus, zone: tzinfo | None, changes: Sequence[ChangeRequest]) -> GateView:
     reason = "" if gate.reason == gate.outcome.value else f" {gate.reason}"
-    text = f"{gate.name}{reason}{f': {gate.message}' if gate.message else ''}"
+    message = gate.message
+    if gate.reason == reasons.NO_MATCHING_CHANGE and (others := _other_open_changes(promotion, changes)):
+        # The stored message has the command that raises one.
+        message = f"there was no open change, but now there is ({', '.join(others)})"
+    text = f"{gate.name}{reason}{f': {message}' if message else ''}"
     if not closed(gate):
         return GateView(gate, text)
-    return GateView(gate, text, next_step(gate, promotion), when(gate.retry_at, zone) if gate.retry_at else "")
+    return GateView(gate, text, next_step(gate, promotion, changes), when(gate.retry_at, zone) if gate.retry_at else "")
 
 
 def forecast(promotion: Promotion, zone: tzinfo | None = None) -> Iterator[str]:
@@ -500,7 +534,7 @@ def ahead(promotion: Promotion, release: Release) -> list[str]:
     return [f"{names}: {message}" for names, message in rows if names]
 
 
-def dump(promotion: Promotion) -> dict[str, object]:
+def dump(promotion: Promotion, changes: Sequence[ChangeRequest] = ()) -> dict[str, object]:
     """The promotion as data for programs."""
     status = promotion.status
     return {
@@ -513,7 +547,8 @@ def dump(promotion: Promotion) -> dict[str, object]:
         "change": status.change,
         **({"route": status.route.dump()} if status.route else {}),
         "gates": [
-            {**g.dump(), **({"next": step} if closed(g) and (step := _next_step_for_programs(g, promotion)) else {})}
+            g.dump()
+            | ({"next": step} if closed(g) and (step := _next_step_for_programs(g, promotion, changes)) else {})
             for g in sorted_gates(status.gates)
         ],
         "forecast": status.forecast.dump() if status.forecast else None,

@@ -61,7 +61,7 @@ async def show(visit: Visit) -> web.Response:
     fates = objects.fates((stack,))
     fate = fates.of_promotion(promotion)
     shows_everything = "all" in visit.request.query
-    gates = view.gates(promotion, visit.zone, everything=shows_everything)
+    gates = view.gates(promotion, visit.zone, everything=shows_everything, changes=objects.all(ChangeRequest, (stack,)))
     order = {gate.name: position for position, gate in enumerate(closed_gates(promotion))}
     closed = sorted((gate for gate in gates if gate.closed), key=lambda each: order[each.gate.name])
     offered = (await offers.StackOffers.of(visit, objects, stack)).for_promotion(promotion)
