@@ -69,7 +69,10 @@ class Case:
         if self.is_strict and len(changes) > 1:
             return {}
         own = (each for each in changes if each is not None and each.release is self.release)
-        return {route: each for each in own if (route := self.reading.route(each))}
+        routes = {route: each for each in own if (route := self.reading.route(each))}
+        # A change that lacks a statement is not approved. A hotfix and a replacement have approvals of their own.
+        unapproved = {route for route, each in routes.items() if self.is_strict and any(self._statements(each))}
+        return {route: routes[route] for route in routes if route not in unapproved - {"Hotfix", "Replacement"}}
 
     @property
     def _last_deployment(self) -> Promotion | None:
@@ -401,8 +404,9 @@ class Case:
             yield Obstacle(3, "statement", "it does not state its impact on security")
         if change.type == "Emergency" and spec["incident"]["severity"] != "Sev1":
             yield Obstacle(3, "severity", "its incident is no emergency")
-        verified = self.target.verified
-        applied = [each for _, each in self.target.actions if each is not None]
+        production = self.facts.target(self.release, PRODUCTION)
+        verified = production.verified
+        applied = [each for _, each in production.actions if each is not None]
         since = [each for each in applied if verified and each.order > verified[-1].order]
         is_reversible = all(each.is_reversible for each in (self.release, *since))
         is_possible = {
@@ -410,7 +414,7 @@ class Case:
             "Uninstall": is_reversible and not (applied if self.is_strict else verified),
             None: False,
         }.get(plan.get("strategy"), bool(plan.get("steps")))
-        if self.promotion.is_rollback or self.runs_already:
+        if self.promotion.is_rollback or (production.runs is self.release and self.release in verified):
             is_possible = bool(plan.get("steps")) or not self.is_strict
         if not is_possible:
             yield Obstacle(11, "a plan without a way back", f"{change.name} has no rollback plan that is possible")
