@@ -126,6 +126,10 @@ class StackObjects:
         """Every environment merged with its baseline, by name."""
         return {e.metadata.name: effective_environment(self, e) for e in self.store.list(Environment, self.stack)}
 
+    def now(self) -> datetime:
+        """The time for which the objects were read."""
+        return self._now
+
     def as_of(self, when: datetime) -> "StackObjects":
         """The objects that existed at ``instant``, but with their current content."""
         objects_then = [adjusted for obj in self._objects if (adjusted := as_of(obj, when)) is not None]

@@ -223,10 +223,10 @@ def usable_change(app: Session, request: RollbackRequest) -> str | None:
     if existing is not None and (name := change_of(existing)) is not None:
         return name
     foresight = Foresight(app, request.release.metadata.name, request.target.metadata.name, request.action)
-    prospect = foresight.prospect()
-    foresight.refuse(prospect.refusal)
+    foresight.refuse(foresight.prospect().refusal)
     changes = list_all(app, ChangeRequest, app.namespace)
-    return open_change(request, (each for each in changes if each.metadata.name not in prospect.spent))
+    own = (each for each in changes if each.spec.release == request.release.metadata.name)
+    return open_change(request, (each for each in own if not foresight.prospect(each.metadata.name).spent))
 
 
 def open_change(request: RollbackRequest, changes: Iterable[ChangeRequest]) -> str | None:

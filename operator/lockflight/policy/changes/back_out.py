@@ -79,6 +79,31 @@ def first_rollback(
     return min(started, key=lambda entry: entry[0])[1] if started else None
 
 
+def changes_for_rollback(
+    changes: Sequence[ChangeRequest], release: Release, history: TargetHistory, now: datetime
+) -> Sequence[ChangeRequest]:
+    """Choose among the open changes that a rollback to ``release`` finds if it names none.
+
+    The change of the last deployment comes first while it covers the rollback, because nobody has to approve that.
+    Then come the rollback's own changes. This only selects: gate ChangeControl decides, also from Helm's storage.
+    """
+    name = release.metadata.name
+    uses = [(use, each) for each in changes for use in each.status.used_by if use.environment == history.environment]
+    used_up = {change.metadata.uid for use, change in uses if use.finished}
+    own = [each for each in changes if each.spec.release == name and each.metadata.uid not in used_up]
+    other_releases = history.releases.keys() - {name}
+    deployments = [
+        (use.at, change) for use, change in uses if change.spec.release in other_releases and not use.rollback
+    ]
+    if not deployments:
+        return own or changes
+    _, last = max(deployments, key=lambda entry: entry[0])
+    before = next((each for each in history.verified_releases() if each.metadata.name != last.spec.release), None)
+    until = back_out_until(last, history.promotions.rollbacks)
+    is_covered = before is not None and before.metadata.name == name and until is not None and now < until
+    return own if own and not is_covered else [last]
+
+
 def back_out(s: Snapshot, now: datetime) -> BackOut | None:
     """Return whether its change covers the rollback; None if it is no rollback, or the change was not used here."""
     change, effective = s.change, s.effective

@@ -22,10 +22,12 @@ from lockflight.policy.artifacts.rules import artifact_rules
 from lockflight.policy.audit.chain import RULE_KINDS
 from lockflight.policy.changes import bulk
 from lockflight.policy.changes.adverse import standing_events
+from lockflight.policy.changes.back_out import changes_for_rollback
 from lockflight.policy.changes.emergency import has_debts_for, is_emergency
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.waves import promotions_in
 from lockflight.policy.snapshot import (
     ApplicationReleases,
@@ -255,8 +257,25 @@ def candidate_changes(context: ReadContext, promotion: Promotion) -> tuple[Chang
     if promotion.spec.action is not Action.ROLLBACK:
         # A change that was carried out and only waits for its review permits nothing new.
         current = tuple(c for c in current if not _is_used_up(c, environment)) or current
+    elif len(current) > 1:
+        current = _chosen_for_rollback(context, promotion, current)
     answers = {refused_at: c for c in covering if (refused_at := _refused_at(c, promotion)) is not None}
     return current or ((answers[max(answers)],) if answers else ())
+
+
+def _chosen_for_rollback(
+    context: ReadContext, promotion: Promotion, changes: tuple[ChangeRequest, ...]
+) -> tuple[ChangeRequest, ...]:
+    store, stack = context.store, promotion.metadata.namespace
+    release = store.get(Release, stack, promotion.spec.release_ref.name)
+    environment = store.get(Environment, stack, promotion.spec.environment_ref.name)
+    if release is None or environment is None:
+        return changes
+    meta, releases = environment.metadata, store.siblings(stack, release.spec.application)
+    history = TargetHistory(meta.name, meta.uid, store.others_into_target(promotion), releases)
+    own_parts = [part for each in changes if (part := bulk.part_for_stack(each, stack)) is not None]
+    chosen = {each.metadata.uid for each in changes_for_rollback(own_parts, release, history, context.now())}
+    return tuple(each for each in changes if each.metadata.uid in chosen)
 
 
 def _is_used_up(change: ChangeRequest, environment: str) -> bool:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Protocol
 
 from lockflight.api.common import Tier
@@ -81,3 +81,6 @@ class ReadContext(Protocol):
     @property
     def options(self) -> Options:
         """The operator's settings."""
+
+    def now(self) -> datetime:
+        """The time for which the snapshot is built."""

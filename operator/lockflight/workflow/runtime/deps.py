@@ -161,6 +161,10 @@ class Deps:
     lookups: Lookups = field(default_factory=Lookups)
     shared_reads: SharedReads = field(default_factory=SharedReads)
 
+    def now(self) -> datetime:
+        """The time of the clock."""
+        return self.clock.now()
+
     def cancel_action(self, namespace: str, helm_release: str) -> None:
         """Cancel the running action of any deployer; no effect if there is none."""
         self.helm.cancel(namespace, helm_release)
