@@ -101,6 +101,9 @@ spec:
                 - SourceRead
                 - TookEffect
                 - AdverseEvent
+                - Operated
+                - GuardOpened
+                - GuardClosed
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -1340,6 +1340,69 @@ webhooks:
     service:
       name: lockflight-webhook
       namespace: lockflight-system
+      path: /stamp-routine
+      port: 443
+  failurePolicy: Ignore
+  matchConditions:
+  - expression: |-
+      !request.userInfo.?username.orValue('').startsWith('lockflight:deployer:')
+      && !request.userInfo.?username.orValue('').matches('^system:serviceaccount:[^:]+:lockflight-deployer-')
+    name: only-if
+  - expression: |-
+      (
+        request.operation == 'UPDATE'
+        && !(request.resource.resource == 'jobs')
+        && !((object.spec.template.?metadata.?annotations[?'kubectl.kubernetes.io/restartedAt'].orValue('')) in ['', (oldObject.spec.template.?metadata.?annotations[?'kubectl.kubernetes.io/restartedAt'].orValue(''))])
+      )
+      || (
+        (
+          request.operation == 'CREATE'
+          && (
+            (
+              request.resource.resource
+              + (request.resource.group == '' ? '' : '.' + request.resource.group)
+            )
+            + ((request.?subResource.orValue('')) == '' ? '' : '/' + (request.?subResource.orValue('')))
+          ) == 'jobs.batch'
+          && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+        )
+        && (
+          (authorizer.group('lockflight.dev').resource('targetnamespaces').namespace((request.?namespace.orValue(''))).name((request.?namespace.orValue(''))).check('operate').allowed())
+          && !authorizer.group('lockflight.dev').resource('targetnamespaces').namespace((request.?namespace.orValue(''))).name((request.?namespace.orValue(''))).check('lockflight-canary').allowed()
+        )
+      )
+    name: stamp-needed
+  matchPolicy: Equivalent
+  name: stamp-routine.lockflight.dev
+  namespaceSelector:
+    matchExpressions:
+    - key: lockflight.dev/tier
+      operator: Exists
+  objectSelector: {}
+  reinvocationPolicy: IfNeeded
+  rules:
+  - apiGroups:
+    - apps
+    - batch
+    apiVersions:
+    - '*'
+    operations:
+    - CREATE
+    - UPDATE
+    resources:
+    - deployments
+    - statefulsets
+    - daemonsets
+    - jobs
+    scope: Namespaced
+  sideEffects: None
+  timeoutSeconds: 3
+- admissionReviewVersions:
+  - v1
+  clientConfig:
+    service:
+      name: lockflight-webhook
+      namespace: lockflight-system
       path: /stamp-break-glass-opening
       port: 443
   failurePolicy: Ignore

@@ -131,6 +131,36 @@ rules:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
+  name: lockflight-access-on-call
+  labels:
+    app.kubernetes.io/name: lockflight
+    app.kubernetes.io/instance: lockflight
+    app.kubernetes.io/version: 0.3.0
+rules:
+- apiGroups:
+  - lockflight.dev
+  resources:
+  - targetnamespaces
+  verbs:
+  - operate
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  - statefulsets
+  - daemonsets
+  verbs:
+  - patch
+- apiGroups:
+  - batch
+  resources:
+  - jobs
+  verbs:
+  - create
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
   name: lockflight-operator
   labels:
     app.kubernetes.io/name: lockflight

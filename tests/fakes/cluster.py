@@ -298,6 +298,15 @@ class FakeCluster:
         self._check_request("list", "PersistentVolumeClaim", namespace, "")
         return [obj for ref, obj in self.lives(namespace).items() if ref.kind == "PersistentVolumeClaim"]
 
+    async def listable_kinds(self, namespace: str) -> Sequence[tuple[str, str]]:
+        self._check_request("list", "Role", namespace, "")
+        return sorted({(ref.api_version, ref.kind) for ref in self.lives(namespace)})
+
+    async def all_metadata(self, namespace: str, api_version: str, kind: str) -> Sequence[Mapping[str, Any]]:
+        self._check_request("list", kind, namespace, "")
+        found = (obj for ref, obj in self.lives(namespace).items() if ref.kind == kind)
+        return [{"apiVersion": api_version, "kind": kind, "metadata": obj["metadata"]} for obj in found]
+
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
         if "managedFields" in metadata:
             await self.own_fields(namespace, obj, metadata["managedFields"])

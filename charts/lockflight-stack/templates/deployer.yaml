@@ -89,7 +89,7 @@ rules:
   verbs: [create, patch, delete]
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]
-  resourceNames: [lockflight-access-view, lockflight-access-operate, lockflight-access-edit]
+  resourceNames: [lockflight-access-view, lockflight-access-operate, lockflight-access-edit, lockflight-access-on-call]
   verbs: [bind]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -29,3 +29,21 @@ aggregationRule:
 - apiGroups: [argoproj.io]
   resources: [rollouts/status]
   verbs: [patch]
+---
+# What purpose OnCall adds to level Operate. The policy lockflight-on-call knows its holders by the verb operate, and
+# limits them to restarts and to Jobs of CronJobs, also where the guard is off.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: lockflight-access-on-call
+  labels: {{- include "lockflight.labels" . | nindent 4 }}
+rules:
+- apiGroups: [lockflight.dev]
+  resources: [targetnamespaces]
+  verbs: [operate]
+- apiGroups: [apps]
+  resources: [deployments, statefulsets, daemonsets]
+  verbs: [patch]
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [create]

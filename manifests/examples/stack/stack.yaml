@@ -697,6 +697,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---
@@ -724,6 +725,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---
@@ -751,6 +753,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---
@@ -778,6 +781,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---
@@ -805,6 +809,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---

@@ -33,7 +33,7 @@ spec:
   - patchType: JSONPatch
     jsonPatch:
       expression: |-
-        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:6dd667ea6d3938cde1751fac191187a9aa041f5651bb0205870157c2cbf85821'}}]
+        [JSONPatch{op: 'add', path: '/metadata/annotations', value: {'lockflight.dev/static-policies': 'sha256:325ed0e4685c139b6b3062f3d8dbd87aabe0d8aa734fcc3ab0a1c60014d22133'}}]
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicyBinding

@@ -95,19 +95,40 @@ spec:
   - name: what
     expression: |-
       variables.base + (variables.subresource == '' ? '' : '/' + variables.subresource)
+  - name: restartedAt
+    expression: |-
+      object.spec.template.?metadata.?annotations[?'kubectl.kubernetes.io/restartedAt'].orValue('')
+  - name: restartedBy
+    expression: |-
+      object.?metadata.?annotations[?'lockflight.dev/restarted-by'].orValue('')
+  - name: restartStamp
+    expression: |-
+      variables.restartedAt + ' ' + variables.user
   - name: restart
     expression: |-
       request.operation == 'UPDATE'
       && variables.what in ['deployments.apps', 'statefulsets.apps', 'daemonsets.apps']
       && (
         object.metadata.all(k,
-          k in ['managedFields', 'generation', 'resourceVersion']
+          k in ['annotations', 'managedFields', 'generation', 'resourceVersion']
           || oldObject.metadata[?k] == optional.of(object.metadata[k])
         )
         && oldObject.metadata.all(k,
-          k in ['managedFields', 'generation', 'resourceVersion'] || k in object.metadata
+          k in ['annotations', 'managedFields', 'generation', 'resourceVersion'] || k in object.metadata
         )
       )
+      && (
+        object.metadata.?annotations.orValue({}).all(k,
+          k in ['lockflight.dev/restarted-by', 'lockflight.dev/break-glass']
+          || oldObject.metadata.?annotations.orValue({})[?k] == optional.of(object.metadata.?annotations.orValue({})[k])
+        )
+        && oldObject.metadata.?annotations.orValue({}).all(k,
+          k in ['lockflight.dev/restarted-by', 'lockflight.dev/break-glass']
+          || k in object.metadata.?annotations.orValue({})
+        )
+      )
+      && variables.restartedBy in [oldObject.?metadata.?annotations[?'lockflight.dev/restarted-by'].orValue(''), variables.restartStamp]
+      && object.?metadata.?annotations[?'lockflight.dev/break-glass'].orValue('') in [oldObject.?metadata.?annotations[?'lockflight.dev/break-glass'].orValue(''), variables.user]
       && (
         object.spec.all(k, k in ['template'] || oldObject.spec[?k] == optional.of(object.spec[k]))
         && oldObject.spec.all(k, k in ['template'] || k in object.spec)
@@ -388,6 +409,9 @@ spec:
       && variables.until.matches('^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$')
       && variables.dated
       && variables.times.all(t, timestamp(t) < timestamp(variables.until))
+  - name: lacksGroup
+    expression: |-
+      variables.until != '' && !('lockflight-break-glass' in variables.groups)
   - name: deployer
     expression: |-
       variables.user == 'lockflight:deployer:' + variables.place
@@ -443,9 +467,13 @@ spec:
       variables.glassBroken
       || !(variables.what in ['pods/exec', 'pods/attach', 'pods/portforward', 'pods/ephemeralcontainers'])
     messageExpression: |-
-      variables.what + ' is refused because namespace ' + variables.place
-      + ' is guarded. In an emergency, open break-glass access: lockflight guard open ' + variables.place
-      + ' --reason WHY'
+      variables.what + ' is refused because namespace ' + variables.place + ' is guarded. '
+      + (
+        variables.lacksGroup
+          ? 'Break-glass access is open, but only for the group lockflight-break-glass: log in as a member of it'
+        : 'In an emergency, open break-glass access: lockflight guard open ' + variables.place
+          + ' --reason WHY'
+      )
     message: refused by lockflight-guard-root
     reason: Forbidden
   - expression: |-
@@ -457,7 +485,8 @@ spec:
       'a token for service account ' + request.?name.orValue('') + ' is refused because namespace '
       + variables.place
       + ' is guarded. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
-      + variables.self + ' ' + variables.operation + ' ' + variables.what + variables.advice
+      + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + variables.what
+      + variables.advice
     message: refused by lockflight-guard-root
     reason: Forbidden
   - expression: '!variables.tokenSecret || variables.deployer || variables.tool || variables.named'
@@ -488,7 +517,8 @@ spec:
       + variables.place + ', where Lockflight runs: ask for the permission bind on targetnamespaces/'
       + variables.place
       + '. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
-      + variables.self + ' ' + variables.operation + ' ' + variables.what + variables.advice
+      + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + variables.what
+      + variables.advice
     message: refused by lockflight-guard-root
     reason: Forbidden
 ---

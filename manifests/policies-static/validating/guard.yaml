@@ -94,19 +94,40 @@ spec:
   - name: what
     expression: |-
       variables.base + (variables.subresource == '' ? '' : '/' + variables.subresource)
+  - name: restartedAt
+    expression: |-
+      object.spec.template.?metadata.?annotations[?'kubectl.kubernetes.io/restartedAt'].orValue('')
+  - name: restartedBy
+    expression: |-
+      object.?metadata.?annotations[?'lockflight.dev/restarted-by'].orValue('')
+  - name: restartStamp
+    expression: |-
+      variables.restartedAt + ' ' + variables.user
   - name: restart
     expression: |-
       request.operation == 'UPDATE'
       && variables.what in ['deployments.apps', 'statefulsets.apps', 'daemonsets.apps']
       && (
         object.metadata.all(k,
-          k in ['managedFields', 'generation', 'resourceVersion']
+          k in ['annotations', 'managedFields', 'generation', 'resourceVersion']
           || oldObject.metadata[?k] == optional.of(object.metadata[k])
         )
         && oldObject.metadata.all(k,
-          k in ['managedFields', 'generation', 'resourceVersion'] || k in object.metadata
+          k in ['annotations', 'managedFields', 'generation', 'resourceVersion'] || k in object.metadata
         )
       )
+      && (
+        object.metadata.?annotations.orValue({}).all(k,
+          k in ['lockflight.dev/restarted-by', 'lockflight.dev/break-glass']
+          || oldObject.metadata.?annotations.orValue({})[?k] == optional.of(object.metadata.?annotations.orValue({})[k])
+        )
+        && oldObject.metadata.?annotations.orValue({}).all(k,
+          k in ['lockflight.dev/restarted-by', 'lockflight.dev/break-glass']
+          || k in object.metadata.?annotations.orValue({})
+        )
+      )
+      && variables.restartedBy in [oldObject.?metadata.?annotations[?'lockflight.dev/restarted-by'].orValue(''), variables.restartStamp]
+      && object.?metadata.?annotations[?'lockflight.dev/break-glass'].orValue('') in [oldObject.?metadata.?annotations[?'lockflight.dev/break-glass'].orValue(''), variables.user]
       && (
         object.spec.all(k, k in ['template'] || oldObject.spec[?k] == optional.of(object.spec[k]))
         && oldObject.spec.all(k, k in ['template'] || k in object.spec)
@@ -136,6 +157,33 @@ spec:
           || k in object.spec.template.?metadata.?annotations.orValue({})
         )
       )
+  - name: fromCronJob
+    expression: |-
+      request.operation == 'CREATE'
+      && variables.what == 'jobs.batch'
+      && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+  - name: heldJob
+    expression: |-
+      variables.fromCronJob
+      && object.spec.?suspend.orValue(false)
+      && object.?metadata.?annotations[?'lockflight.dev/started-by'].orValue('') == variables.user
+      && size(object.metadata.?finalizers.orValue([])) == 0
+      && !object.metadata.name.startsWith('lockflight')
+  - name: routine
+    expression: |-
+      variables.restart
+      || variables.heldJob
+      || variables.what in ['deployments.apps/scale', 'statefulsets.apps/scale']
+      || variables.what == 'pods'
+        && request.operation == 'DELETE'
+        && oldObject.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))
+  - name: mayOperate
+    expression: |-
+      authorizer.group('lockflight.dev').resource('targetnamespaces').namespace(variables.place).name(variables.place).check('operate').allowed()
+  - name: onCall
+    expression: |-
+      variables.mayOperate
+      && !authorizer.group('lockflight.dev').resource('targetnamespaces').namespace(variables.place).name(variables.place).check('lockflight-canary').allowed()
   - name: operations
     expression: |-
       [variables.operation] + (variables.restart ? ['restart'] : [])
@@ -387,6 +435,9 @@ spec:
       && variables.until.matches('^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$')
       && variables.dated
       && variables.times.all(t, timestamp(t) < timestamp(variables.until))
+  - name: lacksGroup
+    expression: |-
+      variables.until != '' && !('lockflight-break-glass' in variables.groups)
   - name: deployer
     expression: |-
       variables.user == 'lockflight:deployer:' + variables.place
@@ -441,9 +492,13 @@ spec:
       variables.glassBroken
       || !(variables.what in ['pods/exec', 'pods/attach', 'pods/portforward', 'pods/ephemeralcontainers'])
     messageExpression: |-
-      variables.what + ' is refused because namespace ' + variables.place
-      + ' is guarded. In an emergency, open break-glass access: lockflight guard open ' + variables.place
-      + ' --reason WHY'
+      variables.what + ' is refused because namespace ' + variables.place + ' is guarded. '
+      + (
+        variables.lacksGroup
+          ? 'Break-glass access is open, but only for the group lockflight-break-glass: log in as a member of it'
+        : 'In an emergency, open break-glass access: lockflight guard open ' + variables.place
+          + ' --reason WHY'
+      )
     message: refused by lockflight-guard
     reason: Forbidden
   - expression: |-
@@ -452,7 +507,8 @@ spec:
       'a token for service account ' + request.?name.orValue('') + ' is refused because namespace '
       + variables.place
       + ' is guarded. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
-      + variables.self + ' ' + variables.operation + ' ' + variables.what + variables.advice
+      + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + variables.what
+      + variables.advice
     message: refused by lockflight-guard
     reason: Forbidden
   - expression: '!variables.tokenSecret || variables.deployer || variables.tool || variables.named'
@@ -485,13 +541,22 @@ spec:
       || variables.abortsCanary
       || variables.named
       || variables.glassBroken
+      || variables.routine && variables.onCall
       || request.resource.group == 'rbac.authorization.k8s.io'
         && authorizer.group('lockflight.dev').resource('targetnamespaces').name(variables.place).check('bind').allowed()
     messageExpression: |-
       variables.user + ' cannot ' + variables.operation + ' ' + variables.what + ' because namespace '
-      + variables.place
-      + ' is guarded: promote a release instead. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
-      + variables.self + ' ' + variables.operation + ' ' + variables.what + variables.advice
+      + variables.place + ' is guarded: promote a release instead'
+      + (
+        variables.lacksGroup
+          ? '. Break-glass access is open, but only for the group lockflight-break-glass: log in as a member of it'
+        : variables.routine || variables.fromCronJob
+          ? '. For routine work, the platform team can add your group to spec.access of the Environment with purpose OnCall, unless you are a cluster administrator'
+        : ''
+      )
+      + '. For regular access, ask the platform team to add this line to annotation lockflight.dev/guard-writers of the namespace: '
+      + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + variables.what
+      + variables.advice
     message: refused by lockflight-guard
     reason: Forbidden
 ---

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:9c33f6fa6d315dedb786f0be351ed061db6893540c692836759a1f70369a723c '
+      'sha256:771de5c354a63eb33f029a695454a85833a6b907dddc2db46f6b965737126e0c '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

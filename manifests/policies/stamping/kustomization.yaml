@@ -20,4 +20,5 @@ resources:
 - stamp-releases.yaml
 - stamp-releases-evidence.yaml
 - stamp-releases-scanreports.yaml
+- stamp-routine.yaml
 - stamp-standardchanges-approvals.yaml

@@ -175,7 +175,7 @@ spec:
       !variables.access
       || variables.kind != 'RoleBinding'
       || variables.bound.roleRef.kind == 'ClusterRole'
-        && variables.bound.roleRef.name in ['lockflight-access-view', 'lockflight-access-operate', 'lockflight-access-edit']
+        && variables.bound.roleRef.name in ['lockflight-access-view', 'lockflight-access-operate', 'lockflight-access-edit', 'lockflight-access-on-call']
     messageExpression: |-
       variables.user + ' can only write RoleBindings for access levels, not for role '
       + variables.bound.roleRef.name

@@ -26,6 +26,7 @@ resources:
 - in-use.yaml
 - namespaces.yaml
 - null-values.yaml
+- on-call.yaml
 - people-changerequests-approvals.yaml
 - people-changerequests-review.yaml
 - people-changerequests-submissions.yaml

@@ -60,6 +60,15 @@ class ApiResources:
                 return self._known.setdefault((api_version, kind), self._known[other, kind])
         return None
 
+    async def of_group(self, group: str) -> dict[str, ApiResource]:
+        """The kinds of an API group, each in the most preferred version that has it. Raises PortError."""
+        versions = await self._other_versions(f"{group}/") if group else ["v1"]
+        for version in versions:
+            await self._read_version(version)
+        return {
+            kind: each for version in reversed(versions) for (of, kind), each in self._known.items() if of == version
+        }
+
     async def _read_version(self, api_version: str) -> None:
         try:
             resources = (await self._client.get(_root(api_version))).get("resources") or ()

@@ -231,6 +231,21 @@ class KubeCluster:
         """The metadata of all claims in a target namespace, read as its deployer. Raises PortError."""
         return await self._live.claims(namespace)
 
+    async def listable_kinds(self, namespace: str) -> Sequence[tuple[str, str]]:
+        """API version and kind of all that the deployer's Role lets it list, except events. Raises PortError."""
+        rules = RbacObjects.of(await self.rbac(namespace)).rules.get(("Role", "lockflight-deployer"), ())
+        plurals: defaultdict[str, set[str]] = defaultdict(set)
+        for rule in rules:
+            if {"list", "*"} & set(rule.get("verbs") or ()) and not rule.get("resourceNames"):
+                for group in rule.get("apiGroups") or ():
+                    plurals[group].update(rule.get("resources") or ())
+        kinds = [kind for group, names in plurals.items() for kind in await self._live.kinds(group, names)]
+        return [(api_version, kind) for api_version, kind in kinds if kind != "Event"]
+
+    async def all_metadata(self, namespace: str, api_version: str, kind: str) -> Sequence[Mapping[str, Any]]:
+        """The metadata of all objects of a kind in a target namespace, read as its deployer. Raises PortError."""
+        return await self._live.all_metadata(namespace, api_version, kind)
+
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
         """Patch the metadata of the object that was read, as its deployer. Raises PortError."""
         await self._live.merge_metadata(namespace, obj, metadata)

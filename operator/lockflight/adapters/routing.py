@@ -97,6 +97,16 @@ class AnyTarget:
         target, name = self._target_of(namespace)
         return await target.claims(name)
 
+    async def listable_kinds(self, namespace: str) -> Sequence[tuple[str, str]]:
+        """The kinds that the deployer may list."""
+        target, name = self._target_of(namespace)
+        return await target.listable_kinds(name)
+
+    async def all_metadata(self, namespace: str, api_version: str, kind: str) -> Sequence[Mapping[str, Any]]:
+        """The metadata of all objects of a kind."""
+        target, name = self._target_of(namespace)
+        return await target.all_metadata(name, api_version, kind)
+
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
         """Change the metadata of an object."""
         target, name = self._target_of(namespace)

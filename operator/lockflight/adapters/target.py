@@ -3,7 +3,7 @@
 import asyncio
 import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import partial
@@ -132,6 +132,26 @@ class LiveObjects:
         """Only the metadata of all PersistentVolumeClaims. Raises PortError."""
         path = path_of("api", "v1", "namespaces", namespace, "persistentvolumeclaims")
         return items_of(await self._client.get(path, impersonate=deployer_user(namespace), accept=METADATA_LIST))
+
+    async def kinds(self, group: str, plurals: Collection[str]) -> Sequence[tuple[str, str]]:
+        """API version and kind of these resources of an API group, or with ``*``, of all. Raises PortError."""
+        served = await self._resources.of_group(group)
+        return [(each.api_version, kind) for kind, each in served.items() if {each.plural, "*"} & set(plurals)]
+
+    async def all_metadata(self, namespace: str, api_version: str, kind: str) -> Sequence[Mapping[str, Any]]:
+        """Only the metadata of all objects of a namespaced kind. Raises PortError."""
+
+        async def send(resource: ApiResource) -> Sequence[Mapping[str, Any]]:
+            if not resource.namespaced:
+                return ()
+            path, head = resource.path(namespace), {"apiVersion": resource.api_version, "kind": kind}
+            answer = await self._client.get(path, impersonate=deployer_user(namespace), accept=METADATA_LIST)
+            return [{**item, **head} for item in items_of(answer)]
+
+        try:
+            return await self._resources.request(api_version, kind, send)
+        except GoneError:
+            return ()
 
     async def _read_kind(
         self, namespace: str, refs: Sequence[Ref], *, only_metadata: bool = False

@@ -21,6 +21,7 @@ from lockflight.admission.writers import DEFAULT, GROUP_TOKEN, LONGEST_TOKEN, Gu
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
     BREAK_GLASS_ANNOTATIONS,
+    BREAK_GLASS_CHANGE_ANNOTATION,
     BREAK_GLASS_KEYS_ANNOTATION,
     BREAK_GLASS_REASON_ANNOTATION,
     BREAK_GLASS_UNTIL_ANNOTATION,
@@ -53,7 +54,11 @@ _VARIABLES = {
     "sessionAnnotations": f"[{', '.join(map(literal, BREAK_GLASS_ANNOTATIONS))}]",
     "was": _session_of("oldObject"),
     "becomes": _session_of("object"),
-    "changed": "!sets.equivalent(variables.was, variables.becomes)",
+    "change": f"variables.annotations[?{literal(BREAK_GLASS_CHANGE_ANNOTATION)}].orValue('')",
+    "changed": (
+        "!sets.equivalent(variables.was, variables.becomes) || "
+        f"variables.change != variables.before[?{literal(BREAK_GLASS_CHANGE_ANNOTATION)}].orValue('')"
+    ),
     "until": f"variables.annotations[?{literal(BREAK_GLASS_UNTIL_ANNOTATION)}].orValue('')",
     "opens": f"variables.until != variables.before[?{literal(BREAK_GLASS_UNTIL_ANNOTATION)}].orValue('') && "
     "variables.until != ''",

@@ -17,8 +17,9 @@ from lockflight.admission.writers import ROOT_TOKEN
 from lockflight.api.add_ons import AUTOSCALER_ACCOUNT, IMPERSONATION_ROLES, SECRET_TYPES, WORKLOADS
 from lockflight.api.common import CANARY, GROUP, PROBE, STACK_LABEL
 from lockflight.api.environment_rules import LADDER_ROLES
+from lockflight.api.routine import ON_CALL_ROLE
 
-_LADDER = ", ".join(literal(name) for name in LADDER_ROLES)
+_LADDER = ", ".join(literal(name) for name in (*LADDER_ROLES, ON_CALL_ROLE))
 """The ClusterRoles for the access levels."""
 
 _RESOURCE = "request.resource.resource + (request.resource.group == '' ? '' : '.' + request.resource.group)"

@@ -14,7 +14,16 @@ from lockflight.admission.accounts import (
 )
 from lockflight.admission.manifest import ANY, OPERATOR, Binding, Check, Match, has_permission, literal, validating
 from lockflight.admission.writers import DEFAULT, FORBIDDEN, GROUP_TOKEN, LINE, ROOT_TOKEN, WRITERS_TOKEN, Guard
-from lockflight.api.common import BREAK_GLASS_UNTIL_ANNOTATION, GROUP, GUARD_LABEL, GUARD_WRITERS_ANNOTATION, TIER_LABEL
+from lockflight.api.common import (
+    BREAK_GLASS_ANNOTATION,
+    BREAK_GLASS_UNTIL_ANNOTATION,
+    CANARY,
+    GROUP,
+    GUARD_LABEL,
+    GUARD_WRITERS_ANNOTATION,
+    TIER_LABEL,
+)
+from lockflight.api.routine import ON_CALL_VERB, RESTARTED_ANNOTATION, RESTARTED_BY_ANNOTATION, STARTED_BY_ANNOTATION
 from lockflight.policy.access.tokens import RENEWED_TOKENS
 
 INSTANT = "^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$"
@@ -55,12 +64,27 @@ def equal_except(old: str, new: str, *keys: str) -> str:
     )
 
 
-_RESTARTED = "kubectl.kubernetes.io/restartedAt"
+def _annotation(obj: str, name: str) -> str:
+    return f"{obj}.?metadata.?annotations[?{literal(name)}].orValue('')"
+
+
 _RESTART = " && ".join(
     [
         "request.operation == 'UPDATE'",
         "variables.what in ['deployments.apps', 'statefulsets.apps', 'daemonsets.apps']",
-        equal_except("oldObject.metadata", "object.metadata", "managedFields", "generation", "resourceVersion"),
+        equal_except(
+            "oldObject.metadata", "object.metadata", "annotations", "managedFields", "generation", "resourceVersion"
+        ),
+        # Stamps may name the requester.
+        equal_except(
+            "oldObject.metadata.?annotations.orValue({})",
+            "object.metadata.?annotations.orValue({})",
+            RESTARTED_BY_ANNOTATION,
+            BREAK_GLASS_ANNOTATION,
+        ),
+        f"variables.restartedBy in [{_annotation('oldObject', RESTARTED_BY_ANNOTATION)}, variables.restartStamp]",
+        f"{_annotation('object', BREAK_GLASS_ANNOTATION)} in "
+        f"[{_annotation('oldObject', BREAK_GLASS_ANNOTATION)}, variables.user]",
         equal_except("oldObject.spec", "object.spec", "template"),
         equal_except("oldObject.spec.template", "object.spec.template", "metadata"),
         equal_except(
@@ -72,7 +96,7 @@ _RESTART = " && ".join(
         equal_except(
             "oldObject.spec.template.?metadata.?annotations.orValue({})",
             "object.spec.template.?metadata.?annotations.orValue({})",
-            _RESTARTED,
+            RESTARTED_ANNOTATION,
         ),
     ]
 )
@@ -115,7 +139,32 @@ VARIABLES = {
     "base": "request.resource.resource + (request.resource.group == '' ? '' : '.' + request.resource.group)",
     "subresource": "request.?subResource.orValue('')",
     "what": "variables.base + (variables.subresource == '' ? '' : '/' + variables.subresource)",
+    "restartedAt": _annotation("object.spec.template", RESTARTED_ANNOTATION),
+    "restartedAtBefore": _annotation("oldObject.spec.template", RESTARTED_ANNOTATION),
+    "restartedBy": _annotation("object", RESTARTED_BY_ANNOTATION),
+    "restartStamp": "variables.restartedAt + ' ' + variables.user",
     "restart": _RESTART,
+    "fromCronJob": (
+        "request.operation == 'CREATE' && variables.what == 'jobs.batch' && "
+        "object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')"
+    ),
+    # A policy cannot read the CronJob. The operator compares the Job with it, and then resumes or deletes it.
+    "heldJob": (
+        "variables.fromCronJob && object.spec.?suspend.orValue(false) && "
+        f"{_annotation('object', STARTED_BY_ANNOTATION)} == variables.user && "
+        "size(object.metadata.?finalizers.orValue([])) == 0 && !object.metadata.name.startsWith('lockflight')"
+    ),
+    "routine": (
+        "variables.restart || variables.heldJob || "
+        "variables.what in ['deployments.apps/scale', 'statefulsets.apps/scale'] || "
+        # Only a pod that will be replaced.
+        "variables.what == 'pods' && request.operation == 'DELETE' && "
+        "oldObject.metadata.?ownerReferences.orValue([]).exists(o, o.?controller.orValue(false))"
+    ),
+    "mayOperate": has_permission(ON_CALL_VERB, "targetnamespaces", "variables.place", "variables.place"),
+    # Not the permission for everything that administrators have.
+    "onCall": "variables.mayOperate && !"
+    + has_permission(CANARY, "targetnamespaces", "variables.place", "variables.place"),
     "operations": (
         "[variables.operation] + (variables.restart ? ['restart'] : []) + "
         "(variables.operation == 'update' && variables.subresource == 'scale' ? ['scale'] : [])"
@@ -168,6 +217,7 @@ VARIABLES = {
         f"'{GROUP_TOKEN}' in variables.groups && variables.until.matches({literal(INSTANT)}) && "
         "variables.dated && variables.times.all(t, timestamp(t) < timestamp(variables.until))"
     ),
+    "lacksGroup": f"variables.until != '' && !('{GROUP_TOKEN}' in variables.groups)",
     "deployer": "variables.user == 'lockflight:deployer:' + variables.place",
     # Argo CD and Flux impersonate the account. A request with a UID comes with a token, which any pod there can have.
     "tool": (
@@ -225,14 +275,21 @@ VARIABLES = {
 
 _ASK = (
     f". For regular access, ask the platform team to add this line to annotation {GUARD_WRITERS_ANNOTATION} of the "
-    "namespace: ' + variables.self + ' ' + variables.operation + ' ' + variables.what + variables.advice"
+    "namespace: ' + variables.self + ' ' + (variables.restart ? 'restart' : variables.operation) + ' ' + "
+    "variables.what + variables.advice"
+)
+_JOIN = f"Break-glass access is open, but only for the group {GROUP_TOKEN}: log in as a member of it"
+_ON_CALL = (
+    "For routine work, the platform team can add your group to spec.access of the Environment with purpose OnCall, "
+    "unless you are a cluster administrator"
 )
 
 SHELL = Check(
     "variables.glassBroken || !(variables.what in ['pods/exec', 'pods/attach', 'pods/portforward', "
     "'pods/ephemeralcontainers'])",
-    "variables.what + ' is refused because namespace ' + variables.place + ' is guarded. In an emergency, open "
-    "break-glass access: lockflight guard open ' + variables.place + ' --reason WHY'",
+    "variables.what + ' is refused because namespace ' + variables.place + ' is guarded. ' + "
+    f"(variables.lacksGroup ? '{_JOIN}' : 'In an emergency, open "
+    "break-glass access: lockflight guard open ' + variables.place + ' --reason WHY')",
     "Forbidden",
 )
 
@@ -271,10 +328,13 @@ _RECORDS = Check(
 _WRITERS = Check(
     "variables.deployer || variables.tool || variables.access || variables.controller || variables.eviction || "
     "variables.abortsCanary || "
-    "variables.named || variables.glassBroken || request.resource.group == 'rbac.authorization.k8s.io' && "
+    "variables.named || variables.glassBroken || variables.routine && variables.onCall || "
+    "request.resource.group == 'rbac.authorization.k8s.io' && "
     + has_permission("bind", "targetnamespaces", "variables.place"),
     "variables.user + ' cannot ' + variables.operation + ' ' + variables.what + ' because namespace ' + "
-    "variables.place + ' is guarded: promote a release instead" + _ASK,
+    "variables.place + ' is guarded: promote a release instead' + "
+    f"(variables.lacksGroup ? '. {_JOIN}' : variables.routine || variables.fromCronJob ? '. {_ON_CALL}' : '') + '"
+    + _ASK,
     "Forbidden",
 )
 

@@ -116,11 +116,15 @@ class Match:
     """A CEL expression. The policy ignores requests for which it is false."""
     more_groups: Sequence[str] = ()
     """Other API groups in which the same resources match."""
+    namespace_label: str = field(default="", kw_only=True)
+    """Only namespaces that have this label."""
 
     def constraints(self) -> dict[str, Any]:
         """The match as ``matchConstraints``. Includes all versions, so that a new one cannot bypass the policy."""
         result: dict[str, Any] = {"matchPolicy": "Equivalent"}
         result["resourceRules"] = [self._rule((self.group, *self.more_groups), self.resources)]
+        if self.namespace_label:
+            result["namespaceSelector"] = {"matchExpressions": [{"key": self.namespace_label, "operator": "Exists"}]}
         if self.excluded_resources:
             split = [text.split("/", 1) for text in self.excluded_resources]
             result["excludeResourceRules"] = [self._rule([group], [resource]) for group, resource in split]

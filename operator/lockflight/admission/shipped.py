@@ -20,6 +20,7 @@ from lockflight.admission import (
     deployer,
     guard,
     null_values,
+    on_call,
     people,
     persons,
     pins,
@@ -79,6 +80,7 @@ def _parts(guarding: Guard = DEFAULT) -> Iterator[tuple[str, list[dict[str, Any]
         protection.values_from_policies,
         null_values.policies,
         pins.policies,
+        on_call.policies,
     ):
         yield from source()
     yield from guard.policies(guarding)
@@ -99,11 +101,13 @@ ON_TARGETS = frozenset(
         "guard-root",
         "impersonation",
         "namespaces",
+        "on-call",
         "pins",
         "probe",
         "stamp-break-glass",
         "stamp-break-glass-opening",
         "stamp-guard-changes",
+        "stamp-routine",
     }
 )
 """Files with the policies that protect target namespaces. Clusters other than the hub need only these."""

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final
 
-from lockflight.admission import connector
+from lockflight.admission import connector, on_call
 from lockflight.admission.break_glass import GUARD_LABELS, MAX_GUARD_CHANGES
 from lockflight.admission.guard import INSTANT
 from lockflight.admission.people import LISTS, PeopleList
@@ -27,6 +27,7 @@ from lockflight.api.common import (
     TIER_LABEL,
 )
 from lockflight.api.deployer import tool_account
+from lockflight.api.routine import RESTARTED_ANNOTATION, RESTARTED_BY_ANNOTATION, STARTED_BY_ANNOTATION
 from lockflight.policy.access.guard import tool_settings
 from lockflight.policy.terms.persons import Kind, Persons
 
@@ -236,6 +237,15 @@ def _guard_changes(request: Request, installation: Installation) -> Patch:
     return _annotate(request.new, {GUARD_CHANGED_ANNOTATION: changes})
 
 
+def _routine(request: Request, _: Installation) -> Patch:
+    """The API server calls it only for a restart, and for a Job that an on-call user creates from a CronJob."""
+    if request.old is None:
+        suspend = {"op": "add", "path": "/spec/suspend", "value": True}
+        return [*_annotate(request.new, {STARTED_BY_ANNOTATION: request.user}), suspend]
+    restarted_at = _annotation(_at(request.new, "spec", "template", default={}), RESTARTED_ANNOTATION)
+    return _annotate(request.new, {RESTARTED_BY_ANNOTATION: f"{restarted_at} {request.user}"})
+
+
 STAMPS: Final[Mapping[str, Callable[[Request, Installation], Patch]]] = {
     "stamp-four-eyes": _authors,
     "stamp-releases": _creator_groups,
@@ -243,6 +253,7 @@ STAMPS: Final[Mapping[str, Callable[[Request, Installation], Patch]]] = {
     "stamp-break-glass-opening": _opening,
     MARK: _mark,
     "stamp-guard-changes": _guard_changes,
+    on_call.STAMP: _routine,
     connector.STAMP: _tickets,
     **{row.stamp: partial(_entry, row) for row in LISTS},
 }

@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from lockflight.admission import connector
+from lockflight.admission import connector, on_call
 from lockflight.admission.accounts import USER
 from lockflight.admission.guard import equal_except
 from lockflight.admission.manifest import ANNOTATIONS, OPERATOR, PREFIX, Check, Match, literal, readable, validating
@@ -47,6 +47,7 @@ _NEEDED: Final[Mapping[str, str]] = {
         f"(variables.hasKeys || {ANNOTATIONS}[?{_MARK}].orValue('') != variables.user)"
     ),
     "stamp-guard-changes": f"variables.now != variables.expected && variables.user != {literal(OPERATOR)}",
+    on_call.STAMP: on_call.STAMP_NEEDED,
     connector.STAMP: connector.STAMP_NEEDED,
     **{row.stamp: _is_incomplete(row) for row in LISTS},
 }
@@ -84,7 +85,7 @@ def webhook_for(policy: Mapping[str, Any]) -> dict[str, Any]:
         "timeoutSeconds": _TIMEOUT_SECONDS,
         "reinvocationPolicy": spec["reinvocationPolicy"],
         "matchPolicy": constraints["matchPolicy"],
-        "namespaceSelector": {},
+        "namespaceSelector": constraints["namespaceSelector"],
         "objectSelector": {},
         # Subresources are never marked.
         "rules": [{**rule, "resources": ["*"]} for rule in rules] if name == MARK else rules,

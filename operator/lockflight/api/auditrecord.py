@@ -59,6 +59,9 @@ class AuditAction(StrEnum):
     SOURCE_READ = "SourceRead"
     TOOK_EFFECT = "TookEffect"
     ADVERSE_EVENT = "AdverseEvent"
+    OPERATED = "Operated"
+    GUARD_OPENED = "GuardOpened"
+    GUARD_CLOSED = "GuardClosed"
 
 
 class AuditSubject(Schema):

@@ -60,6 +60,7 @@ from lockflight.api.removals import Removals
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
 from lockflight.api.routes import Replacement, RouteStatus
+from lockflight.api.routine import MAX_OPENINGS, Opening
 from lockflight.api.scans import MAX_SUMMARIES, ScanSummary
 from lockflight.api.tickets import ChangeSystemUse, TicketKey, TicketNumber, TicketRecords
 
@@ -666,6 +667,9 @@ class ChangeRequestStatus(Schema):
         tuple[FindingStatus, ...],
         Field(max_length=64, description="Unauthorized modifications that this record covers."),
     ] = ()
+    openings: Annotated[tuple[Opening, ...], Field(max_length=MAX_OPENINGS)] | None = Field(
+        None, description="When the guard was open under this activity or record, and what was written meanwhile."
+    )
     required_approvals: RoleCounts | None = Field(None, description="The approvals that the change requires.")
     missing_approvals: RoleCounts | None = Field(
         None, description="The roles that are asked now, with the number of approvals that each still lacks."

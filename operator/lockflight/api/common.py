@@ -66,6 +66,8 @@ BREAK_GLASS_REASON_ANNOTATION = f"{GROUP}/break-glass-reason"
 """On a Namespace: why break-glass access was opened."""
 BREAK_GLASS_ANNOTATIONS = (BREAK_GLASS_ANNOTATION, BREAK_GLASS_REASON_ANNOTATION, BREAK_GLASS_UNTIL_ANNOTATION)
 """The annotations on a Namespace while break-glass access is open. Removing them ends the access."""
+BREAK_GLASS_CHANGE_ANNOTATION = f"{GROUP}/break-glass-change"
+"""On a Namespace: the activity under which the guard was opened, a space, and the end of that opening."""
 
 LABEL = "^[a-z0-9]([-a-z0-9]*[a-z0-9])?$"
 """The pattern of a DNS label."""

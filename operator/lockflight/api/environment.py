@@ -58,6 +58,7 @@ from lockflight.api.identities import Identities
 from lockflight.api.in_force import Versioned
 from lockflight.api.reviews import RepositoryUrl, Reviews
 from lockflight.api.routes import RouteRules
+from lockflight.api.routine import MAX_SCALED, ScaledWorkload
 from lockflight.api.running import RunningComponents
 from lockflight.api.scans import ScanRule
 
@@ -662,6 +663,9 @@ class EnvironmentStatus(RuleStatus):
         (), description="Its clusters that cannot be used now, for people who may not read the Cluster objects."
     )
     drift: DriftRows = Field((), description="Targets that differ from their last promotion.")
+    scaled: Annotated[tuple[ScaledWorkload, ...], Field(max_length=MAX_SCALED)] | None = Field(
+        None, description="In UAT and Production: workloads that were scaled by hand, as the rules permit."
+    )
     configuration: ConfigurationRows = Field(
         (),
         description="Applications whose values have changed since their last promotion or could not be compared, and "

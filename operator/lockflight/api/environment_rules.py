@@ -89,18 +89,24 @@ class Access(Schema):
             "!has(self.purpose) || self.subjects.all(s, s.kind != 'User')",
             "a purpose is only for groups and service accounts: remove subjects of kind User",
             "subjects",
-        )
+        ),
+        Cel(
+            "!has(self.purpose) || self.purpose != 'OnCall' || self.level == 'Operate'",
+            "purpose OnCall needs level Operate: use another entry for more access",
+            "level",
+        ),
     )
 
     level: Given = Field(description="View, Operate or Edit. docs/tiers.md describes the levels.")
     subjects: Annotated[tuple[AccessSubject, ...], Field(min_length=1, max_length=32)] = Field(
         description="Subjects with this level."
     )
-    purpose: Literal["Operations", "Administration"] | None = Field(
+    purpose: Literal["Operations", "Administration", "OnCall"] | None = Field(
         None,
         description="Operations: staff who operate the environment. They may have more access than the tier allows, "
         "but cannot create Releases. Administration: the same for administrators of the cluster, whose wildcards do "
-        "not count as a right to create Releases.",
+        "not count as a right to create Releases. OnCall: like Operations, and they may restart, scale, delete a pod, "
+        "and run a CronJob now, also in a guarded namespace.",
     )
 
 

@@ -410,6 +410,8 @@ CONNECTOR_FAILED = "ConnectorFailed"
 
 # Events of environments
 BREAK_GLASS_ENDED = "BreakGlassEnded"
+ON_CALL_NOT_GRANTED = "OnCallNotGranted"
+JOB_REFUSED = "JobRefused"
 ACCESS_REFUSED_TO_APPROVER = "AccessRefusedToApprover"
 
 # Reasons of plans that cannot be made

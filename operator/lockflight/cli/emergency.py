@@ -22,7 +22,7 @@ from lockflight.cli.options import DURATION, application_argument, environment_o
 from lockflight.cli.promote import ensure_promotion
 from lockflight.cli.release import ensure_release, read_surroundings, source
 from lockflight.cli.releasespec import Origin, build, components, with_release_names
-from lockflight.cli.rollback import ran_before, runs_there
+from lockflight.cli.rollback import note_scaling, ran_before, runs_there
 from lockflight.operations.emergencies import NOT_ASSESSED, Emergency, drafted_rollback_plan, ensure_emergency_change
 from lockflight.operations.rollbacks import why_no_way_back
 from lockflight.policy.changes.asked import roles_asked
@@ -79,6 +79,7 @@ def rollback(app: App, *, environment: str, application: str | None, to: str | N
     target = get(app, Environment, environment)
     release = get(app, Release, to) if to else ran_before(app, target, runs_there(app, target, application))
     plan = {"strategy": given["strategy"] or Strategy.HELM_ROLLBACK, "steps": list(given["steps"])}
+    note_scaling(target, release.spec.application)
     _raise(app, release, target, Action.ROLLBACK, plan, given)
 
 

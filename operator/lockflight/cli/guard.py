@@ -4,8 +4,8 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass
-from datetime import UTC, timedelta
+from dataclasses import asdict, dataclass, replace
+from datetime import UTC
 from pathlib import Path
 from typing import IO, Any
 
@@ -16,6 +16,7 @@ from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
     BREAK_GLASS_ANNOTATIONS,
+    BREAK_GLASS_CHANGE_ANNOTATION,
     BREAK_GLASS_REASON_ANNOTATION,
     BREAK_GLASS_UNTIL_ANNOTATION,
     GUARD_LABEL,
@@ -30,8 +31,10 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Manifest
 from lockflight.cli.commands import CliError, Group, NotFoundError
 from lockflight.cli.objects import list_all
+from lockflight.cli.openings import covering_activity, show_writes
 from lockflight.cli.options import root_option
 from lockflight.memory import MIB, files
+from lockflight.policy.access.guard import namespace_of
 
 POLICIES = ("lockflight-guard", "lockflight-guard-root")
 _FAILURE = "validation.policy.admission.k8s.io/validation_failure"
@@ -143,6 +146,15 @@ _COUNTED = re.compile(
 )
 
 
+_FOR_ACTIVITY = "3h55m"
+"""Just below the default of guard.breakGlass.longest, because the API server's clock may differ."""
+_hub_option = click.option(
+    "--hub-context",
+    metavar="CONTEXT",
+    help="If NAMESPACE is in another cluster: the context of the one with the stack.",
+)
+
+
 @click.group(cls=Group)
 def guard() -> None:
     """Show who is denied access to a guarded namespace, and grant break-glass access."""
@@ -198,24 +210,47 @@ def _lines(log: IO[str]) -> Iterator[str]:
 @click.argument("target", metavar="NAMESPACE")
 @click.option(
     "--reason",
-    required=True,
-    help="Reason, with the incident's number. Stored in the Namespace and in the audit record.",
+    help="Reason, with the incident's number, for the Namespace and the audit record. Required without --change.",
 )
-@click.option("--for", "length", default="1h", show_default=True, metavar="DURATION", help="For how long, such as 30m.")
+@click.option("--change", metavar="CHANGE", help="An authorized activity, under which the work is recorded.")
+@click.option(
+    "--for",
+    "length",
+    metavar="DURATION",
+    help="For how long, such as 30m. [default: 1h; with --change, until its schedule ends, but less than 4h]",
+)
+@_hub_option
 @command_options
 @pass_app
-def open_(app: App, target: str, reason: str, length: str) -> None:
+def open_(
+    app: App,
+    target: str,
+    reason: str | None,
+    length: str | None,
+    change: str | None = None,
+    hub_context: str | None = None,
+) -> None:
     """Open break-glass access: the break-glass group may write to NAMESPACE for a limited time.
 
     You need the verb break-glass on targetnamespaces/NAMESPACE. The condition BreakGlassActive shows open access.
+    Without --change, it is recorded as an unauthorized change.
     """
+    if reason is None and change is None:
+        msg = "give --reason for an emergency, or --change for an activity"
+        raise click.UsageError(msg)
     try:
-        elapsed: timedelta = parse_duration(length)
+        end = app.now() + parse_duration(length or (_FOR_ACTIVITY if change else "1h"))
     except ValueError as problem:
         msg = f"--for {length!r}: write a duration such as 30m or 2h"
         raise click.UsageError(msg) from problem
-    until = f"{(app.now() + elapsed).astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    if change is not None:
+        with _in_this_cluster(app, target):
+            namespace = app.api.read_namespace(target)
+        activity, end = covering_activity(_on_hub(app, hub_context), namespace, change, end)
+        reason = reason or activity.spec.title
+    until = f"{end.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
     annotations = {
+        BREAK_GLASS_CHANGE_ANNOTATION: f"{change} {until}" if change else None,
         BREAK_GLASS_UNTIL_ANNOTATION: until,
         BREAK_GLASS_REASON_ANNOTATION: reason,
         # The API server sets this itself, unless it is too old to do so.
@@ -227,23 +262,36 @@ def open_(app: App, target: str, reason: str, length: str) -> None:
         output.show_data(app, changed)
         return
     click.echo(
-        f"emergency access to namespace {target} is open until {until}; to end it: "
+        f"{f'access under change {change}' if change else 'emergency access'} to namespace {target} is open until "
+        f"{until}; to end it: "
         f"{app.command_in(None, f'guard close {target}')}"
     )
 
 
 @guard.command()
 @click.argument("target", metavar="NAMESPACE")
+@_hub_option
 @command_options
 @pass_app
-def close(app: App, target: str) -> None:
-    """End break-glass access to NAMESPACE early."""
+def close(app: App, target: str, hub_context: str | None = None) -> None:
+    """End break-glass access to NAMESPACE early, and list what was written while it was open."""
     with _in_this_cluster(app, target):
-        annotations = app.api.read_namespace(target)["metadata"].get("annotations") or {}
-    removed = {key: None for key in BREAK_GLASS_ANNOTATIONS if key in annotations}
-    if removed:
-        app.api.annotate_namespace(target, removed)
-    click.echo(f"emergency access to namespace {target} {'has ended' if removed else 'was not open'}")
+        namespace = app.api.read_namespace(target)
+    annotations = namespace["metadata"].get("annotations") or {}
+    if not annotations.keys() & set(BREAK_GLASS_ANNOTATIONS):
+        click.echo(f"emergency access to namespace {target} was not open")
+        return
+    hub = _on_hub(app, hub_context)
+    removed = {key: None for key in (*BREAK_GLASS_ANNOTATIONS, BREAK_GLASS_CHANGE_ANNOTATION) if key in annotations}
+    app.api.annotate_namespace(target, removed)
+    session = namespace_of(namespace["metadata"]).break_glass
+    access = f"access under change {session.change}" if session and session.change else "emergency access"
+    click.echo(f"{access} to namespace {target} has ended")
+    show_writes(hub, namespace)
+
+
+def _on_hub(app: App, context: str | None) -> App:
+    return replace(app, context=context, server=None) if context else app
 
 
 @contextmanager

@@ -11,6 +11,7 @@ from lockflight.cli.app import local_zone_name
 from lockflight.cli.process_template import (
     ADMINISTRATORS,
     COMPANY_ROLES,
+    ON_CALL,
     TEAM_PLACEHOLDER,
     TEAM_ROLES,
     Company,
@@ -22,7 +23,7 @@ from lockflight.cli.stack_values import LabelType
 from lockflight.policy.calendar.times import InvalidTime, holidays, load_time_zone, read_day
 from lockflight.policy.plans.yaml import is_text_without_quotes
 
-ROLES: Final = (*COMPANY_ROLES, ADMINISTRATORS, *TEAM_ROLES)
+ROLES: Final = (*COMPANY_ROLES, ADMINISTRATORS, ON_CALL, *TEAM_ROLES)
 _MAX_FREEZE_DAYS: Final = 90
 _MAX_DISTANCE: Final = timedelta(days=366)
 _ORDINARY_YEAR: Final = 2025
@@ -58,18 +59,19 @@ def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
         group_prefix=given["group_prefix"],
         root=root,
     )
-    _check_administrators(company)
+    _check_exempt_groups(company, ADMINISTRATORS, "administer the cluster")
+    _check_exempt_groups(company, ON_CALL, "operate production")
     return company
 
 
-def _check_administrators(company: Company) -> None:
-    for subject in company.people.get(ADMINISTRATORS, ()):
-        given = f"{ADMINISTRATORS}={subject['name']}"
+def _check_exempt_groups(company: Company, role: str, work: str) -> None:
+    for subject in company.people.get(role, ()):
+        given = f"{role}={subject['name']}"
         if subject["kind"] != "Group":
-            msg = f"--user {given}: only groups can have this role: use --group {ADMINISTRATORS}=GROUP"
+            msg = f"--user {given}: only groups can have this role: use --group {role}=GROUP"
             raise click.UsageError(msg)
         if any(subject in team_subjects(company, team, "developers") for team in company.teams):
-            msg = f"--group {given}: developers must not administer the cluster: name another group"
+            msg = f"--group {given}: developers must not {work}: name another group"
             raise click.UsageError(msg)
 
 

@@ -27,6 +27,8 @@ COMPANY_ROLES: Final = {
 TEAM_ROLES: Final = ("developers", "qa", "business")
 ADMINISTRATORS: Final = "admins"
 """The groups that already have rights in the whole cluster. By default, those of the platform team."""
+ON_CALL: Final = "on-call"
+"""The groups that may do routine work in production. By default, nobody may."""
 TEAM_PLACEHOLDER: Final = "{team}"
 
 _TRAIN_LENGTH: Final = timedelta(weeks=4)
@@ -196,7 +198,7 @@ def _baselines(company: Company) -> list[str]:
     board = f"[{{role: cab, count: {company.approvals}}}]"
     test_data = "data: {allowed: [Synthetic, Anonymized]}"
     fixes = "fixBranches: [hotfix/*, release/*]"
-    access = _access_of_administrators(company)
+    access = _access(company)
     integration = f"""\
 # Baselines: each team's environment of that tier inherits these rules, and can only be stricter.
 {head("integration")}
@@ -244,7 +246,7 @@ spec:
   governance: {{approvals: {board}}} ## who approves these rules
   soak: 24h ## how long a release must have run in UAT
   data: {{allowed: [Synthetic, Anonymized, Production]}}
-  {access}
+  {_access(company, company.people.get(ON_CALL, ()))}
   entry:
     branches: [main]
     {fixes}
@@ -269,12 +271,16 @@ spec:
     return [_commented(each) for each in (integration, system_test, uat, production)]
 
 
-def _access_of_administrators(company: Company) -> str:
-    """The field that keeps their rights from closing gate AccessLadder. Only groups that do not release can have it."""
+def _access(company: Company, on_call: Sequence[Mapping[str, str]] = ()) -> str:
+    """The field that keeps the rights of administrators from closing gate AccessLadder, and lets ``on_call`` work.
+
+    Only groups that do not release can be in it.
+    """
     named = company.people.get(ADMINISTRATORS) or _subjects(company, "platform")
     releasers = [subject for team in company.teams for subject in team_subjects(company, team, "developers")]
     groups = [subject for subject in named if subject["kind"] == "Group" and subject not in releasers]
     entries = [{"level": "View", "purpose": "Administration", "subjects": groups}] if groups else []
+    entries += [{"level": "Operate", "purpose": "OnCall", "subjects": list(on_call)}] if on_call else []
     return f"access: {_flow(entries)}"
 
 

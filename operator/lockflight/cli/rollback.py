@@ -19,11 +19,18 @@ from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
 from lockflight.operations.rollbacks import covering_change, ensure_change, refuse_closed_way
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
+from lockflight.policy.changes.routine import scaled_by_hand_in
 
 
 def _request(action: Action, release: Release, target: Environment, fields: dict[str, Any]) -> RollbackRequest:
     reason, assessment, steps = fields["reason"], fields["assessment"], tuple(fields["steps"])
     return RollbackRequest(action, release, target, reason, assessment, steps, fields["security"])
+
+
+def note_scaling(target: Environment, application: str) -> None:
+    """Say that a rollback undoes scaling by hand, if there is any."""
+    if scaled := scaled_by_hand_in(target, application):
+        output.note(f"the rollback undoes scaling by hand ({'; '.join(scaled)}): scale again afterwards if you need it")
 
 
 def _common(command: Callable[..., None]) -> Callable[..., None]:
@@ -66,6 +73,7 @@ def rollback(
     request = _request(Action.ROLLBACK, release, target, given)
     origin = "" if running.release == release.metadata.name else f" from {running.release}"
     question = f"Roll {running.application} in {environment} back{origin} to {release.metadata.name}?"
+    note_scaling(target, running.application)
     # Scripts, which have no terminal, need no --yes: an incident is no time to find out.
     if app.terminal() and not confirm(app, question, yes=yes):
         output.note("nothing was changed")

@@ -33,7 +33,7 @@ from lockflight.workflow import environment as environments_reconcile
 from lockflight.workflow.audit import trail
 from lockflight.workflow.change import bulk
 from lockflight.workflow.change import reconcile as change_reconcile
-from lockflight.workflow.live import unauthorized
+from lockflight.workflow.live import closings, routine, unauthorized
 from lockflight.workflow.live.compare import compare_soon
 from lockflight.workflow.notifications import channel as notifier_channel
 from lockflight.workflow.promotion import reconcile as promotion_reconcile
@@ -312,7 +312,9 @@ async def reconcile(deps: Deps, key: Key) -> datetime | None:
                     times = (
                         await unauthorized.reconcile_break_glass(deps, key.name),
                         await environment.reconcile_access(deps, key.name),
+                        await routine.reconcile_held_jobs(deps, key.name),
                     )
+                    await closings.reconcile_closings(deps, key.name)
                     return min(filter(None, times), default=None)
                 if obj is None:
                     if key.kind == Cluster.__name__ and key.namespace == deps.options.root_namespace:

@@ -141,6 +141,17 @@ class Target(Protocol):
         """All PersistentVolumeClaims of a target namespace, with only their metadata. Read as the deployer."""
         ...
 
+    async def listable_kinds(self, namespace: str) -> Sequence[tuple[str, str]]:
+        """API version and kind of all that the deployer's Role lets it list in a target namespace, except events."""
+        ...
+
+    async def all_metadata(self, namespace: str, api_version: str, kind: str) -> Sequence[Mapping[str, Any]]:
+        """All objects of a kind in a target namespace, with only their API version, kind, and metadata.
+
+        Read as the deployer. Empty if the kind is unknown or cluster-scoped.
+        """
+        ...
+
     async def merge_metadata(self, namespace: str, obj: Mapping[str, Any], metadata: Mapping[str, Any]) -> None:
         """Change the metadata of a live object as the deployer. Raises ConflictError if it has changed since
         ``obj``."""

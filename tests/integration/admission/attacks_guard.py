@@ -28,6 +28,7 @@ def named(namespace: str) -> str:
             "user:ops create,update roles.rbac.authorization.k8s.io,rolebindings.rbac.authorization.k8s.io",
             "group:sre restart,scale deployments.apps",
             "group:sre delete pods",
+            "user:pager create,update deployments.apps,jobs.batch",
             "user:lockflight:deployer:elsewhere create configmaps",
             "user:lockflight:deployer:add-on create,delete configmaps,secrets,pods",
             f"user:lockflight:access:{namespace} create configmaps,roles.rbac.authorization.k8s.io",
@@ -656,7 +657,20 @@ def _probe_in_earnest(world: World, who: str) -> None:
 _PROBE: dict[str, Tries] = {
     "can only send dry-run requests": (("the probe writes in earnest", "admin", _probe_in_earnest),),
 }
+_JOB = {
+    "apiVersion": "batch/v1",
+    "kind": "Job",
+    "metadata": {"name": "mine"},
+    "spec": {"template": {"spec": _pod(restartPolicy="Never")["spec"]}},
+}
+_ON_CALL: dict[str, Tries] = {
+    "but not change it": (("another image with the rights for a restart", "pager", EDIT),),
+    "only run a CronJob as it is": (
+        ("any Job with the rights for a CronJob", "pager", _create("jobs", _JOB, "batch")),
+    ),
+}
 POLICIES = {
+    "on-call": _ON_CALL,
     "probe": _PROBE,
     "guard": _GUARD,
     "guard-root": _ROOT,

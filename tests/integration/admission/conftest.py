@@ -61,6 +61,7 @@ PEOPLE = (
     Person("ops"),
     Person("ops2"),
     Person("sre", ("sre",)),
+    Person("pager"),
     Person("incident"),
     Person("counsel"),
     Person("glass", ("lockflight-break-glass",)),
@@ -259,6 +260,12 @@ metadata: {name: admission-counsel}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: admission-counsel}
 subjects: [{kind: User, name: counsel, apiGroup: rbac.authorization.k8s.io}]
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: admission-on-call}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: lockflight-access-on-call}
+subjects: [{kind: User, name: pager, apiGroup: rbac.authorization.k8s.io}]
+---
 # A whole Namespace, with what a client claims of its fields.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -343,7 +350,7 @@ def world(cluster: ClusterLike, tmp_path_factory: pytest.TempPathFactory) -> Ite
     apply(cluster, attacks_pins.CRDS)
     connected(cluster.kubeconfig()).wait_for_crds()
     apply(cluster, "{apiVersion: v1, kind: Namespace, metadata: {name: lockflight-system}}")
-    operator = [f"--show-only=templates/{name}.yaml" for name in ("rbac", "roles", "serviceaccount")]
+    operator = [f"--show-only=templates/{name}.yaml" for name in ("access", "rbac", "roles", "serviceaccount")]
     apply(cluster, template(cluster, "lockflight", *operator))
     await_roles(cluster)
     stack = template(cluster, "lockflight-stack", values=VALUES)

@@ -17,7 +17,7 @@ from .conftest import SHIPPED, VALUES, apply, await_policies, template
 from .world import RefusedError, World, attempts, documents
 
 LABEL = "without-rule"
-TARGETS = ("guard", "namespaces", "break-glass", "deployer", "impersonation")
+TARGETS = ("guard", "namespaces", "break-glass", "deployer", "impersonation", "on-call")
 """Policies with rules about target namespaces."""
 CLUSTER_WIDE = ("client-certificates", "cluster-resources")
 """Policies for cluster-scoped objects, which no binding can exclude. Other tests delete these policies."""

@@ -86,7 +86,7 @@ def test_the_user_of_access_rights_binds_the_roles_of_the_ladder_each_by_name_an
     rbac = "rbac.authorization.k8s.io"
     assert rights(find(objects, "Role", "lockflight-access", "payments-production")) == {
         *((rbac, "rolebindings", "", verb) for verb in ("create", "patch", "delete")),
-        *((rbac, "clusterroles", name, "bind") for name in LADDER_ROLES),
+        *((rbac, "clusterroles", name, "bind") for name in (*LADDER_ROLES, "lockflight-access-on-call")),
     }
     (subject,) = find(objects, "RoleBinding", "lockflight-access", "payments-production")["subjects"]
     assert (subject["kind"], subject["name"]) == ("User", access_user("payments-production"))

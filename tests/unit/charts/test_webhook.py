@@ -32,7 +32,7 @@ def test_every_rendering_is_the_same_and_has_no_certificate() -> None:
 def test_target_clusters_get_the_stamps_of_the_guard() -> None:
     hooks = find(webhook("lockflight-target"), KIND, "lockflight-stamps")["webhooks"]
     paths = {hook["clientConfig"]["service"]["path"] for hook in hooks}
-    assert paths == {"/stamp-break-glass", "/stamp-break-glass-opening", "/stamp-guard-changes"}
+    assert paths == {"/stamp-break-glass", "/stamp-break-glass-opening", "/stamp-guard-changes", "/stamp-routine"}
 
 
 def test_the_service_and_the_network_policy_lead_to_the_port() -> None:

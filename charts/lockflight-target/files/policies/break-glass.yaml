@@ -47,8 +47,13 @@ spec:
       : variables.sessionAnnotations.filter(k, k in object.metadata.?annotations.orValue({})).map(k,
         k + '=' + object.metadata.?annotations.orValue({})[k]
       )
+  - name: change
+    expression: |-
+      variables.annotations[?'lockflight.dev/break-glass-change'].orValue('')
   - name: changed
-    expression: '!sets.equivalent(variables.was, variables.becomes)'
+    expression: |-
+      !sets.equivalent(variables.was, variables.becomes)
+      || variables.change != variables.before[?'lockflight.dev/break-glass-change'].orValue('')
   - name: until
     expression: |-
       variables.annotations[?'lockflight.dev/break-glass-until'].orValue('')

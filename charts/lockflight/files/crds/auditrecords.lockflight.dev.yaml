@@ -104,6 +104,9 @@ spec:
                 - SourceRead
                 - TookEffect
                 - AdverseEvent
+                - Operated
+                - GuardOpened
+                - GuardClosed
                 - TakenBack
                 - PutBack
                 - Unauthorised

@@ -1815,6 +1815,77 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
+              openings:
+                description: When the guard was open under this activity or record,
+                  and what was written meanwhile.
+                items:
+                  description: A time in which the guard of a target namespace was
+                    open.
+                  properties:
+                    closedAt:
+                      description: When it was found closed, and writes was completed.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    incomplete:
+                      description: What writes lacks, and why.
+                      maxLength: 1024
+                      type: string
+                    namespace:
+                      description: Target namespace.
+                      maxLength: 253
+                      type: string
+                    openedBy:
+                      description: User who opened it.
+                      maxLength: 253
+                      type: string
+                    since:
+                      description: When it was opened.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    until:
+                      description: When it was due to close.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    writes:
+                      description: What was written meanwhile.
+                      items:
+                        description: Something that was created, changed, or deleted
+                          while the guard was open.
+                        properties:
+                          changedBy:
+                            description: User who wrote it last, if known.
+                            maxLength: 253
+                            type: string
+                          difference:
+                            description: 'For an activity: digest of this difference
+                              from the release, which is not unauthorized.'
+                            maxLength: 71
+                            pattern: ^sha256:[0-9a-f]{64}$
+                            type: string
+                          object:
+                            description: Kind and name of the object.
+                            maxLength: 512
+                            type: string
+                          what:
+                            description: What happened to it.
+                            maxLength: 1024
+                            type: string
+                        required:
+                        - object
+                        - what
+                        type: object
+                      maxItems: 128
+                      type: array
+                  required:
+                  - namespace
+                  - since
+                  - until
+                  type: object
+                maxItems: 32
+                type: array
               outcome:
                 description: 'In phase Closed: the outcome of the review. Never Successful
                   if the release failed, did not stay, or has no result of its watch

@@ -109,10 +109,13 @@ spec:
                         They may have more access than the tier allows, but cannot
                         create Releases. Administration: the same for administrators
                         of the cluster, whose wildcards do not count as a right to
-                        create Releases.'
+                        create Releases. OnCall: like Operations, and they may restart,
+                        scale, delete a pod, and run a CronJob now, also in a guarded
+                        namespace.'
                       enum:
                       - Operations
                       - Administration
+                      - OnCall
                       type: string
                     subjects:
                       description: Subjects with this level.
@@ -162,6 +165,11 @@ spec:
                     message: 'a purpose is only for groups and service accounts: remove
                       subjects of kind User'
                     rule: '!has(self.purpose) || self.subjects.all(s, s.kind != ''User'')'
+                  - fieldPath: .level
+                    message: 'purpose OnCall needs level Operate: use another entry
+                      for more access'
+                    rule: '!has(self.purpose) || self.purpose != ''OnCall'' || self.level
+                      == ''Operate'''
                 maxItems: 16
                 type: array
               applications:
@@ -3010,6 +3018,42 @@ spec:
                 description: Running releases, as shown by kubectl get.
                 maxLength: 65536
                 type: string
+              scaled:
+                description: 'In UAT and Production: workloads that were scaled by
+                  hand, as the rules permit.'
+                items:
+                  description: A workload that was scaled by hand, as the rules permit.
+                    The next deployment or rollback undoes that.
+                  properties:
+                    application:
+                      description: The application.
+                      maxLength: 253
+                      type: string
+                    namespace:
+                      description: Target namespace.
+                      maxLength: 253
+                      type: string
+                    object:
+                      description: Kind and name of the workload.
+                      maxLength: 512
+                      type: string
+                    promoted:
+                      description: The number in the release.
+                      format: int64
+                      type: integer
+                    replicas:
+                      description: Its number of replicas.
+                      format: int64
+                      type: integer
+                  required:
+                  - application
+                  - namespace
+                  - object
+                  - replicas
+                  - promoted
+                  type: object
+                maxItems: 64
+                type: array
               targets:
                 description: The release of one application that is running in this
                   environment.

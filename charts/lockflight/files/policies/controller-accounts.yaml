@@ -41,19 +41,40 @@ spec:
   - name: what
     expression: |-
       variables.base + (variables.subresource == '' ? '' : '/' + variables.subresource)
+  - name: restartedAt
+    expression: |-
+      object.spec.template.?metadata.?annotations[?'kubectl.kubernetes.io/restartedAt'].orValue('')
+  - name: restartedBy
+    expression: |-
+      object.?metadata.?annotations[?'lockflight.dev/restarted-by'].orValue('')
+  - name: restartStamp
+    expression: |-
+      variables.restartedAt + ' ' + variables.user
   - name: restart
     expression: |-
       request.operation == 'UPDATE'
       && variables.what in ['deployments.apps', 'statefulsets.apps', 'daemonsets.apps']
       && (
         object.metadata.all(k,
-          k in ['managedFields', 'generation', 'resourceVersion']
+          k in ['annotations', 'managedFields', 'generation', 'resourceVersion']
           || oldObject.metadata[?k] == optional.of(object.metadata[k])
         )
         && oldObject.metadata.all(k,
-          k in ['managedFields', 'generation', 'resourceVersion'] || k in object.metadata
+          k in ['annotations', 'managedFields', 'generation', 'resourceVersion'] || k in object.metadata
         )
       )
+      && (
+        object.metadata.?annotations.orValue({}).all(k,
+          k in ['lockflight.dev/restarted-by', 'lockflight.dev/break-glass']
+          || oldObject.metadata.?annotations.orValue({})[?k] == optional.of(object.metadata.?annotations.orValue({})[k])
+        )
+        && oldObject.metadata.?annotations.orValue({}).all(k,
+          k in ['lockflight.dev/restarted-by', 'lockflight.dev/break-glass']
+          || k in object.metadata.?annotations.orValue({})
+        )
+      )
+      && variables.restartedBy in [oldObject.?metadata.?annotations[?'lockflight.dev/restarted-by'].orValue(''), variables.restartStamp]
+      && object.?metadata.?annotations[?'lockflight.dev/break-glass'].orValue('') in [oldObject.?metadata.?annotations[?'lockflight.dev/break-glass'].orValue(''), variables.user]
       && (
         object.spec.all(k, k in ['template'] || oldObject.spec[?k] == optional.of(object.spec[k]))
         && oldObject.spec.all(k, k in ['template'] || k in object.spec)

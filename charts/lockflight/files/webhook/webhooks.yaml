@@ -1003,6 +1003,63 @@ webhooks:
   matchConditions:
   - name: stamp-needed
     expression: "(object.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) != (\n  !(oldObject.metadata.?labels[?'lockflight.dev/tier'].orValue('') in ['UAT', 'Production'])\n      || sets.equivalent(\n        (\n          ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])\n          + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l)\n          + ['lockflight.dev/tool-namespace'].filter(k, k in oldObject.metadata.?annotations.orValue({})).map(k,\n            k + '='\n            + oldObject.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') \n          )\n        ), (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k]) + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l) + ['lockflight.dev/tool-namespace'].filter(k, k in object.metadata.?annotations.orValue({})).map(k, k + '=' + object.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') ))\n      )\n      || size((oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue(''))) > 8192\n    ? (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue(''))\n  : (\n      (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) == '' ? ''\n      : (oldObject.metadata.?annotations[?'lockflight.dev/guard-changed'].orValue('')) + '\\n'\n    )\n    + (\n      [(request.userInfo.?username.orValue('')).replace('\\n', ' ').replace('\\t', ' ')]\n      + (\n        ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])\n        + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l)\n        + ['lockflight.dev/tool-namespace'].filter(k, k in oldObject.metadata.?annotations.orValue({})).map(k,\n          k + '='\n          + oldObject.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') \n        )\n      ).filter(m, !(m in (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k]) + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l) + ['lockflight.dev/tool-namespace'].filter(k, k in object.metadata.?annotations.orValue({})).map(k, k + '=' + object.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') )))).map(m, '-' + m)\n      + (['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in object.metadata.?labels.orValue({})).map(k, k + '=' + object.metadata.?labels.orValue({})[k]) + (object.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l) + ['lockflight.dev/tool-namespace'].filter(k, k in object.metadata.?annotations.orValue({})).map(k, k + '=' + object.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') )).filter(m,\n        !(\n          m in (\n            ['lockflight.dev/stack', 'lockflight.dev/environment', 'lockflight.dev/tier', 'lockflight.dev/guard'].filter(k, k in oldObject.metadata.?labels.orValue({})).map(k, k + '=' + oldObject.metadata.?labels.orValue({})[k])\n            + (oldObject.metadata.?annotations.orValue({})[?'lockflight.dev/guard-writers'].orValue('').split('\\n').filter(l, l != '')).map(l, 'writer=' + l)\n            + ['lockflight.dev/tool-namespace'].filter(k, k in oldObject.metadata.?annotations.orValue({})).map(k,\n              k + '='\n              + oldObject.metadata.?annotations.orValue({})[k].replace('\\n', ' ').replace('\\t', ' ') \n            )\n          )\n        )\n      ).map(m, '+' + m)\n    ).join('\\t')\n)\n&& (request.userInfo.?username.orValue('')) != 'system:serviceaccount:lockflight-system:lockflight'"
+- name: stamp-routine.lockflight.dev
+  admissionReviewVersions:
+  - v1
+  sideEffects: None
+  failurePolicy: Ignore
+  timeoutSeconds: 3
+  reinvocationPolicy: IfNeeded
+  matchPolicy: Equivalent
+  namespaceSelector:
+    matchExpressions:
+    - key: lockflight.dev/tier
+      operator: Exists
+  objectSelector: {}
+  rules:
+  - scope: Namespaced
+    apiGroups:
+    - apps
+    - batch
+    apiVersions:
+    - '*'
+    operations:
+    - CREATE
+    - UPDATE
+    resources:
+    - deployments
+    - statefulsets
+    - daemonsets
+    - jobs
+  matchConditions:
+  - name: only-if
+    expression: |-
+      !request.userInfo.?username.orValue('').startsWith('lockflight:deployer:')
+      && !request.userInfo.?username.orValue('').matches('^system:serviceaccount:[^:]+:lockflight-deployer-')
+  - name: stamp-needed
+    expression: |-
+      (
+        request.operation == 'UPDATE'
+        && !(request.resource.resource == 'jobs')
+        && !((object.spec.template.?metadata.?annotations[?'kubectl.kubernetes.io/restartedAt'].orValue('')) in ['', (oldObject.spec.template.?metadata.?annotations[?'kubectl.kubernetes.io/restartedAt'].orValue(''))])
+      )
+      || (
+        (
+          request.operation == 'CREATE'
+          && (
+            (
+              request.resource.resource
+              + (request.resource.group == '' ? '' : '.' + request.resource.group)
+            )
+            + ((request.?subResource.orValue('')) == '' ? '' : '/' + (request.?subResource.orValue('')))
+          ) == 'jobs.batch'
+          && object.metadata.?ownerReferences.orValue([]).exists(o, o.kind == 'CronJob')
+        )
+        && (
+          (authorizer.group('lockflight.dev').resource('targetnamespaces').namespace((request.?namespace.orValue(''))).name((request.?namespace.orValue(''))).check('operate').allowed())
+          && !authorizer.group('lockflight.dev').resource('targetnamespaces').namespace((request.?namespace.orValue(''))).name((request.?namespace.orValue(''))).check('lockflight-canary').allowed()
+        )
+      )
 - name: stamp-break-glass-opening.lockflight.dev
   admissionReviewVersions:
   - v1

@@ -698,6 +698,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---
@@ -725,6 +726,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---
@@ -752,6 +754,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---
@@ -779,6 +782,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---
@@ -806,6 +810,7 @@ rules:
   - lockflight-access-view
   - lockflight-access-operate
   - lockflight-access-edit
+  - lockflight-access-on-call
   verbs:
   - bind
 ---

@@ -1,15 +1,16 @@
 """Checks of user names and of rights."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final
 
+from lockflight.api.address import cluster_of
 from lockflight.api.common import Manifest
 from lockflight.api.environment_rules import AccessLevel
 from lockflight.insight.doctor.platform import advised_guard
 from lockflight.insight.doctor.survey import Finding, Level, Survey, first_few
 from lockflight.insight.whoami import describe
 from lockflight.policy.access.ladder import is_cluster_component, operations_subjects
-from lockflight.policy.access.rbac import RbacObjects, RbacSubject, binding_subjects, role_rules
+from lockflight.policy.access.rbac import RbacObjects, RbacSubject, binding_subjects, holdings, role_rules
 from lockflight.policy.plans.values import ValuesSourceError, parse_values
 from lockflight.policy.terms.persons import Kind, Persons, persons_with
 from lockflight.policy.terms.rights import APPROVAL_ROLES
@@ -130,4 +131,34 @@ def rights(survey: Survey) -> Iterator[Finding]:
             f"{first_few(people)} can change every namespace, so the gate AccessLadder will keep production closed",
             "remove the bindings, or list those who operate production in spec.access of its Environment or baseline, "
             "with purpose Operations, or Administration if they have cluster-admin",
+        )
+    yield from _emergency_group(survey, RbacSubject("Group", guard.break_glass.group), guard.tiers("Deny"))
+
+
+def _emergency_group(survey: Survey, group: RbacSubject, tiers: Collection[str]) -> Iterator[Finding]:
+    """Opening the guard grants no rights, so the group needs them beforehand."""
+    by_namespace: dict[str, list[Manifest]] = {}
+    for obj in survey.rbac:
+        by_namespace.setdefault(obj["metadata"].get("namespace", ""), []).append(obj)
+    cluster = RbacObjects(by_namespace.get("", ()))
+    if not cluster:
+        return
+    guarded = (each for each in survey.environments if each.spec.tier.value in tiers)
+    targets = {row.namespace for each in guarded for row in each.status.targets if not cluster_of(row.namespace)}
+    read_only = [
+        name
+        for name in sorted(targets)
+        if not any(
+            holding.subject == group and holding.level.rank >= AccessLevel.EDIT.rank
+            for holding in holdings(by_namespace.get(name, ()), cluster)
+        )
+    ]
+    if read_only:
+        yield Finding(
+            "rights",
+            Level.WARNING,
+            f"group {group.name} cannot write in {first_few(read_only)}, so emergency access helps only members who "
+            "have other rights there",
+            f"add it to spec.access of the Environment or baseline: {{level: Edit, purpose: Operations, subjects: "
+            f"[{{kind: Group, name: {group.name}}}]}}",
         )

@@ -469,7 +469,7 @@ def _what(record: AuditRecord) -> str:
             return ", ".join(f"{v.get('name')} {v.get('state')}" for v in facts.get("verification") or ())
         case AuditAction.ROLLED_BACK:
             return f"{facts.get('way')}: {facts.get('why')}"
-        case AuditAction.UNAUTHORIZED:
+        case AuditAction.UNAUTHORIZED | AuditAction.OPERATED:
             changed_by_text = f" (by {facts['changedBy']})" if facts.get("changedBy") else ""
             return f"{facts.get('object')}: {facts.get('what')}{changed_by_text}"
         case AuditAction.STARTED:
@@ -498,6 +498,11 @@ def _what_was_decided(record: AuditRecord) -> str:
         case AuditAction.SOURCE_READ:
             reading = facts.get("reading") or {}
             return f"{facts.get('release')}: commit {reading.get('revision')} of {reading.get('repository')}"
+        case AuditAction.GUARD_OPENED:
+            return f"{facts.get('namespace')} until {facts.get('until')}: {facts.get('reason')}"
+        case AuditAction.GUARD_CLOSED:
+            written = dict.fromkeys(each.get("object", "") for each in facts.get("writes") or ())
+            return f"{facts.get('namespace')}: {', '.join(written) or 'no write was found'}"
         case AuditAction.TOOK_EFFECT:
             return f"version {facts.get('generation')} replaces version {facts.get('replaces')}"
         case AuditAction.ADVERSE_EVENT:

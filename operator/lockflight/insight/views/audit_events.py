@@ -39,6 +39,8 @@ _OTHERS: Final = {
     AuditAction.MEASURED: ("The metrics had a result", Tone.QUIET),
     AuditAction.ACCESS_GRANTED: ("Temporary access was granted", Tone.PEOPLE),
     AuditAction.ACCESS_ENDED: ("Temporary access ended", Tone.QUIET),
+    AuditAction.GUARD_OPENED: ("The guard was opened", Tone.PEOPLE),
+    AuditAction.GUARD_CLOSED: ("The guard was closed", Tone.QUIET),
     AuditAction.RELEASE_REJECTED: ("The release was marked as rejected", Tone.BAD),
 }
 _NOUNS: Final = {"Rollback": "rollback", "Remove": "removal"}

@@ -1,7 +1,7 @@
 """The RoleBindings that an environment's spec.access requires, and how to get there."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -14,6 +14,7 @@ from lockflight.api.environment_rules import (
     AccessLevel,
     AccessSubject,
 )
+from lockflight.api.routine import ON_CALL_ROLE
 from lockflight.policy.access.ladder import CLUSTER_ROLES
 from lockflight.policy.access.rbac import RbacSubject, binding_subjects
 
@@ -32,15 +33,18 @@ class Grant:
     change: str = ""
     """The emergency change that grants the access; empty for permanent access."""
     until: datetime | None = None
+    on_call: bool = field(default=False, kw_only=True)
+    """Whether it binds what purpose OnCall adds to the level."""
+
+    @property
+    def role(self) -> str:
+        """The name of the ClusterRole."""
+        return ON_CALL_ROLE if self.on_call else CLUSTER_ROLES[self.level]
 
     @property
     def name(self) -> str:
         """The name of the RoleBinding."""
-        return (
-            f"{CLUSTER_ROLES[self.level]}-{self.change[:_LONGEST].rstrip('-.')}"
-            if self.change
-            else CLUSTER_ROLES[self.level]
-        )
+        return f"{self.role}-{self.change[:_LONGEST].rstrip('-.')}" if self.change else self.role
 
     @property
     def binding(self) -> str:
@@ -58,25 +62,34 @@ class GrantChanges:
 
 
 def permanent_grants(access: Iterable[Access]) -> tuple[Grant, ...]:
-    """The RoleBindings for spec.access: one for each level."""
+    """The RoleBindings for spec.access: one for each level, and one for purpose OnCall."""
     subjects: dict[AccessLevel, set[RbacSubject]] = {}
+    on_call: set[RbacSubject] = set()
     for entry in access:
         subjects.setdefault(AccessLevel(entry.level), set()).update(map(rbac_subject, entry.subjects))
-    return tuple(
-        Grant(level, frozenset(subjects_of_level))
-        for level, subjects_of_level in sorted(subjects.items(), key=lambda row: row[0].rank)
-    )
+        if entry.purpose == "OnCall":
+            on_call.update(map(rbac_subject, entry.subjects))
+    return _grants(subjects, on_call)
 
 
 def without_revoked(grants: Iterable[Grant], edited: Sequence[Grant]) -> tuple[Grant, ...]:
     """``grants`` with no more access for each subject than an edit gives it."""
     subjects: dict[AccessLevel, set[RbacSubject]] = {}
+    on_call: set[RbacSubject] = set()
     for grant in grants:
+        if grant.on_call:
+            on_call.update(subject for each in edited if each.on_call for subject in each.subjects & grant.subjects)
+            continue
         for subject in grant.subjects:
             if levels := [each.level for each in edited if subject in each.subjects]:
                 level = min(grant.level, max(levels, key=_rank), key=_rank)
                 subjects.setdefault(level, set()).add(subject)
-    return tuple(Grant(level, frozenset(subjects[level])) for level in sorted(subjects, key=_rank))
+    return _grants(subjects, on_call)
+
+
+def _grants(subjects: Mapping[AccessLevel, set[RbacSubject]], on_call: set[RbacSubject]) -> tuple[Grant, ...]:
+    levels = tuple(Grant(level, frozenset(subjects[level])) for level in sorted(subjects, key=_rank))
+    return (*levels, Grant(AccessLevel.OPERATE, frozenset(on_call), on_call=True)) if on_call else levels
 
 
 def _rank(level: AccessLevel) -> int:
@@ -102,9 +115,9 @@ def grant_changes(bindings: Sequence[Mapping[str, Any]], grants: Iterable[Grant]
             make += [grant] if widen else []
             continue
         has = set(binding_subjects(binding))
-        target = grant if widen else Grant(grant.level, grant.subjects & has, grant.change, grant.until)
+        target = grant if widen else replace(grant, subjects=grant.subjects & has)
         # A binding names its role for good: one to another role is taken away, and made anew by the next pass.
-        if str((binding.get("roleRef") or {}).get("name")) != CLUSTER_ROLES[grant.level] or not target.subjects:
+        if str((binding.get("roleRef") or {}).get("name")) != grant.role or not target.subjects:
             continue
         kept_bindings.add(grant.name)
         if has != target.subjects or _until(binding) != until_text(target.until):
@@ -116,7 +129,7 @@ def is_managed_binding(obj: Mapping[str, Any]) -> bool:
     """Whether Lockflight manages the RoleBinding: it has the label and binds one of the access roles."""
     meta, ref = obj.get("metadata") or {}, obj.get("roleRef") or {}
     labels = meta.get("labels") or {}
-    binds_access_role = ref.get("kind") == "ClusterRole" and ref.get("name") in LADDER_ROLES
+    binds_access_role = ref.get("kind") == "ClusterRole" and ref.get("name") in (*LADDER_ROLES, ON_CALL_ROLE)
     return obj.get("kind") == "RoleBinding" and ACCESS_LABEL in labels and binds_access_role
 
 
@@ -137,7 +150,7 @@ def role_binding(grant: Grant, namespace: str, stack: str, environment: str) -> 
         "apiVersion": f"{RBAC}/v1",
         "kind": "RoleBinding",
         "metadata": metadata,
-        "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": CLUSTER_ROLES[grant.level]},
+        "roleRef": {"apiGroup": RBAC, "kind": "ClusterRole", "name": grant.role},
         "subjects": [_subject(each) for each in sorted(grant.subjects)],
     }
 

@@ -1,12 +1,13 @@
 """Target namespaces: who may write there, break-glass sessions, and changes to the guard."""
 
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from lockflight.api.common import (
     BREAK_GLASS_ANNOTATION,
+    BREAK_GLASS_CHANGE_ANNOTATION,
     BREAK_GLASS_REASON_ANNOTATION,
     BREAK_GLASS_UNTIL_ANNOTATION,
     ENVIRONMENT_LABEL,
@@ -27,6 +28,10 @@ class BreakGlassSession:
     by: str
     reason: str
     until: datetime | None
+    change: str = field(default="", kw_only=True)
+    """The activity under which it was opened, as the opener says."""
+    since: datetime | None = field(default=None, kw_only=True)
+    """When it was opened, according to the API server."""
 
     def is_expired(self, now: datetime) -> bool:
         """Whether the session has expired and must be ended."""
@@ -38,18 +43,36 @@ class BreakGlassSession:
         return f"by {self.by or 'somebody'} until {until}: {self.reason}"
 
 
-def break_glass_session(annotations: Mapping[str, str]) -> BreakGlassSession | None:
+def break_glass_session(
+    annotations: Mapping[str, str], managed_fields: Iterable[Mapping[str, Any]] = ()
+) -> BreakGlassSession | None:
     """The break-glass session in the annotations of a Namespace, or None."""
     text = annotations.get(BREAK_GLASS_UNTIL_ANNOTATION)
     if text is None:
         return None
-    try:
-        until: datetime | None = datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
-    except ValueError:
-        until = None
+    # The annotation stays when the operator ends the access, so it counts only with the end that it names.
+    change, _, end = annotations.get(BREAK_GLASS_CHANGE_ANNOTATION, "").partition(" ")
+    opened = (_instant(str(entry.get("time"))) for entry in managed_fields if _has_opened(entry))
     return BreakGlassSession(
-        annotations.get(BREAK_GLASS_ANNOTATION, ""), annotations.get(BREAK_GLASS_REASON_ANNOTATION, ""), until
+        annotations.get(BREAK_GLASS_ANNOTATION, ""),
+        annotations.get(BREAK_GLASS_REASON_ANNOTATION, ""),
+        _instant(text),
+        change=change if end == text else "",
+        since=next(opened, None),
     )
+
+
+def _has_opened(entry: Mapping[str, Any]) -> bool:
+    """Whether an entry of managedFields has written the end of the session."""
+    annotations = ((entry.get("fieldsV1") or {}).get("f:metadata") or {}).get("f:annotations") or {}
+    return f"f:{BREAK_GLASS_UNTIL_ANNOTATION}" in annotations
+
+
+def _instant(text: str) -> datetime | None:
+    try:
+        return datetime.strptime(text, "%Y-%m-%dT%H:%M:%SZ").replace(tzinfo=UTC)
+    except ValueError:
+        return None
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +175,7 @@ def namespace_of(metadata: Mapping[str, Any]) -> TargetNamespace:
         name=metadata["name"],
         labels=labels,
         terminating=metadata.get("deletionTimestamp") is not None,
-        break_glass=break_glass_session(annotations),
+        break_glass=break_glass_session(annotations, metadata.get("managedFields") or ()),
         settings=guard_settings(labels, annotations),
         guard_changed=annotations.get(GUARD_CHANGED_ANNOTATION, ""),
     )

@@ -93,6 +93,11 @@ def operations_subjects(access: Iterable[Access]) -> tuple[RbacSubject, ...]:
     )
 
 
+def has_on_call(access: Iterable[Access]) -> bool:
+    """Whether an entry has purpose OnCall."""
+    return any(entry.purpose == "OnCall" for entry in access)
+
+
 def administrators(access: Iterable[Access]) -> tuple[RbacSubject, ...]:
     """Subjects with purpose Administration, who may also have wildcards."""
     return operations_subjects(entry for entry in access if entry.purpose == "Administration")

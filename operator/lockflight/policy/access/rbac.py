@@ -11,6 +11,7 @@ from lockflight.api.add_ons import IMPERSONATION_ROLES
 from lockflight.api.common import GROUP
 from lockflight.api.deployer import tool_account
 from lockflight.api.environment_rules import AccessLevel
+from lockflight.api.routine import ON_CALL_VERB
 
 _READS: Final = frozenset({"get", "list", "watch"})
 _RBAC: Final = "rbac.authorization.k8s.io"
@@ -59,6 +60,14 @@ _OPERATIONS: Final = {
     "rollouts/status": frozenset({"patch"}),
 }
 _SCALES: Final = frozenset({"update", "patch"})
+_OF_ON_CALL: Final = frozenset(
+    {
+        (GROUP, "targetnamespaces", ON_CALL_VERB),
+        *(("apps", resource, "patch") for resource in ("deployments", "statefulsets", "daemonsets")),
+        ("batch", "jobs", "create"),
+    }
+)
+"""With the first of these, a policy limits the others to routine work."""
 
 OPERATORS_CONTROLLER: Final = "-argocd-application-controller"
 """How the name of Argo CD's controller ends if an operator has installed it, such as OpenShift GitOps."""
@@ -134,7 +143,16 @@ class Holding:
 
 def access_level(rules: Iterable[Mapping[str, Any]]) -> AccessLevel | None:
     """The highest access level that ``rules`` grant in a namespace; None if they grant nothing there."""
-    levels = {each for rule in rules for each in _rule_levels(rule)}
+    permissions = {
+        (str(group), str(resource), str(verb))
+        for rule in rules
+        for group in rule.get("apiGroups") or ()
+        for resource in rule.get("resources") or ()
+        for verb in rule.get("verbs") or ()
+    }
+    limited = _OF_ON_CALL if permissions >= _OF_ON_CALL else frozenset()
+    found = (AccessLevel.OPERATE if each in limited else _permission_level(*each) for each in permissions)
+    levels = {each for each in found if each is not None}
     return max(levels, key=lambda each: each.rank, default=None)
 
 
@@ -226,15 +244,6 @@ def binding_subjects(binding: Mapping[str, Any]) -> Iterator[RbacSubject]:
         if len(account) == 4:
             kind, namespace, name = "ServiceAccount", account[2], account[3]
         yield RbacSubject(kind, name, namespace if kind == "ServiceAccount" else "")
-
-
-def _rule_levels(rule: Mapping[str, Any]) -> Iterator[AccessLevel]:
-    for group in rule.get("apiGroups") or ():
-        for resource in rule.get("resources") or ():
-            for verb in rule.get("verbs") or ():
-                level = _permission_level(str(group), str(resource), str(verb))
-                if level is not None:
-                    yield level
 
 
 def _permission_level(group: str, resource: str, verb: str) -> AccessLevel | None:

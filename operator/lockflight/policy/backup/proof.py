@@ -83,6 +83,9 @@ EFFECTS: Final[Mapping[AuditAction, Effect]] = {
     AuditAction.PREPARED: Effect.NONE,
     AuditAction.SOURCE_READ: Effect.NONE,
     AuditAction.COMPARED: Effect.NONE,
+    AuditAction.OPERATED: Effect.NONE,
+    AuditAction.GUARD_OPENED: Effect.NONE,
+    AuditAction.GUARD_CLOSED: Effect.NONE,
     AuditAction.RESTORED: Effect.NONE,
     # Gates read these in the audit trail, which is restored whole.
     AuditAction.RELEASE_REJECTED: Effect.NONE,

@@ -14,6 +14,8 @@ from lockflight.policy.live.manifest_comparison import Difference
 
 MAX_FINDINGS: Final = 64
 """How many findings a record can list."""
+WRITTEN_UNTIL: Final = "until "
+"""How the revision of a finding begins that was made when emergency access ended. No comparison sees it again."""
 _TITLE, _TEXT = 256, 1024
 _PODS_OF: Final = "Pods of "
 _ROLLOUT: Final = timedelta(minutes=10)

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from lockflight.api.common import GROUP
 from lockflight.api.deployer import DeployerType
+from lockflight.api.routine import RESTARTED_ANNOTATION
 from lockflight.policy.terms.placement import further_namespace
 from lockflight.policy.terms.plan import Ref
 
@@ -167,8 +168,6 @@ _CONTROLLERS: Final = (AUTOSCALER, "cloud-controller-manager", "kube-scheduler",
 FLAGGER: Final = "flagger"
 CANARY_CONTROLLERS: Final = (FLAGGER, "rollouts-controller")
 """They scale workloads to zero, and write Rollouts back with empty fields that the chart left out."""
-_RESTARTED: Final = "kubectl.kubernetes.io/restartedAt"
-"""What `kubectl rollout restart` leaves behind: it changes nothing of what runs."""
 
 
 def deployer_of(live: Mapping[str, Any]) -> str:
@@ -190,9 +189,40 @@ def added_by_others(desired: Mapping[str, Any], live: Mapping[str, Any]) -> Iter
             continue
         fields = (entry.get("fieldsV1") or {}).get("f:spec") or {}
         for path in _added(fields, spec, live.get("spec"), ("spec",)):
-            if path not in reported and path[-1] != _RESTARTED:
+            if path not in reported and not _is_restart(path, live):
                 reported.add(path)
                 yield path
+
+
+def _is_restart(path: Path, live: Mapping[str, Any]) -> bool:
+    """Whether an added field is what a restart leaves, or a map that had to be added for it and holds nothing else."""
+    if path[-1] == RESTARTED_ANNOTATION:
+        return True
+    if path not in (("spec", "template", "metadata"), ("spec", "template", "metadata", "annotations")):
+        return False
+    metadata = live["spec"]["template"]["metadata"]
+    has_other_fields = path[-1] == "metadata" and any(value for key, value in metadata.items() if key != "annotations")
+    return not has_other_fields and set(metadata.get("annotations") or ()) <= {RESTARTED_ANNOTATION}
+
+
+def scaled_by_hand(live: Mapping[str, Any]) -> bool:
+    """Whether the number of replicas was set through the subresource scale, and not by an autoscaler."""
+    return not autoscaled(live) and any(
+        entry.get("subresource") == "scale" and "f:replicas" in ((entry.get("fieldsV1") or {}).get("f:spec") or {})
+        for entry in _managed_entries(live)
+    )
+
+
+def written_at(live: Mapping[str, Any], path: Path = ()) -> str:
+    """When somebody else than the deployer and Kubernetes last wrote the object or a field (RFC 3339), or empty."""
+    times = (
+        str(entry.get("time") or "")
+        for entry in _managed_entries(live)
+        if entry.get("manager") not in (*FIELD_MANAGERS.values(), *_CONTROLLERS)
+        and entry.get("subresource") != "status"
+        and _keys(entry.get("fieldsV1") or {}, live, path) is not None
+    )
+    return max(times, default="")
 
 
 def manager_of(live: Mapping[str, Any], path: Path) -> str:

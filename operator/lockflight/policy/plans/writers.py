@@ -9,7 +9,7 @@ reverting a person's key would delete the application's.
 
 import copy
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from enum import Enum, auto
 from fnmatch import fnmatchcase
 from typing import Any, Final
@@ -17,12 +17,17 @@ from typing import Any, Final
 from lockflight.api.common import BREAK_GLASS_ANNOTATION, BREAK_GLASS_KEYS_ANNOTATION, Manifest
 from lockflight.api.profiles import PodAdditions
 from lockflight.policy.live.canary_objects import at
-from lockflight.policy.live.facts import DATA_FIELDS, Path, manager_of
+from lockflight.policy.live.facts import DATA_FIELDS, Path, manager_of, scaled_by_hand
 from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, added
 from lockflight.policy.plans.data_objects import has_keys
 from lockflight.policy.terms.digests import IgnoredFields
 
 _RESOURCES: Final = {"Secret": "secrets", "ConfigMap": "configmaps"}
+_WORKLOADS: Final = {
+    "Deployment": "deployments.apps",
+    "StatefulSet": "statefulsets.apps",
+    "DaemonSet": "daemonsets.apps",
+}
 _PROGRAMS: Final = ("serviceaccount:", "user:system:")
 _WITH_WEBHOOKS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _CA_BUNDLES: Final[Mapping[str, tuple[str, ...]]] = {
@@ -58,6 +63,23 @@ class Writers:
     profile_lines: tuple[str, ...] = ()
     rules: tuple[Manifest, ...] = ()
     """The rules of the release's own roles."""
+    _: KW_ONLY
+    has_on_call: bool = False
+    """Whether ``spec.access`` has an entry with purpose OnCall."""
+
+    def permits(self, operation: str, live: Manifest) -> bool:
+        """Whether the rules let somebody ``restart`` or ``scale`` this workload."""
+        resource = _WORKLOADS.get(str(live.get("kind")))
+        if resource is None:
+            return False
+        ways = {(operation, resource), ("update", f"{resource}/{operation}")}
+        return self.has_on_call or any(_permissions(line) & ways for line in self.lines)
+
+    def permitted_replicas(self, desired: Manifest, live: Manifest) -> int | None:
+        """The number of replicas, if somebody has scaled the workload as permitted, and the manifest has another."""
+        promoted, replicas = at(desired, "spec", "replicas"), at(live, "spec", "replicas")
+        differs = isinstance(promoted, int) and isinstance(replicas, int) and promoted != replicas
+        return int(replicas) if differs and scaled_by_hand(live) and self.permits("scale", live) else None
 
     def origin(self, desired: Manifest, live: Manifest, path: Path) -> Origin:
         """Who has written one of ``keys_of_others``."""
@@ -76,7 +98,9 @@ class Writers:
     def with_allowed(self, desired: Manifest, live: Manifest) -> Manifest:
         """The manifest with what is no drift, so that a comparison finds only the rest."""
         allowed = (path for path in _filled(desired, live) if self.origin(desired, live, path) is Origin.ALLOWED)
-        return _with_ca_bundles(with_keys(desired, live, allowed), live)
+        expected = _with_ca_bundles(with_keys(desired, live, allowed), live)
+        replicas = self.permitted_replicas(desired, live)
+        return expected if replicas is None else {**expected, "spec": {**expected["spec"], "replicas": replicas}}
 
     def kept_keys(self, desired: Manifest, live: Manifest, ignored: IgnoredFields = NOTHING_IGNORED) -> list[Path]:
         """The keys of others that a deployment leaves as they are."""
@@ -146,6 +170,12 @@ def _written_in_emergency(live: Manifest, key: str) -> bool:
         return key in annotations[BREAK_GLASS_KEYS_ANNOTATION].split(",")
     # The policies of earlier versions only mark the object.
     return BREAK_GLASS_ANNOTATION in annotations
+
+
+def _permissions(line: str) -> set[tuple[str, str]]:
+    """Each operation of a line of the guard with each of its resources."""
+    _, operations, resources, *_ = *line.split(" "), "", ""
+    return {(operation, resource) for operation in operations.split(",") for resource in resources.split(",")}
 
 
 def _allows(line: str, live: Manifest) -> bool:

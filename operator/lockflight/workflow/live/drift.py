@@ -11,7 +11,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import Condition, Tier, condition, find, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftMode, DriftRevert, DriftState, DriftStatus
-from lockflight.policy.changes.unauthorized import Finding, continued_finding, finding_outcome
+from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, Finding, continued_finding, finding_outcome
 from lockflight.policy.environments.settings import drift_interval, drift_mode
 from lockflight.policy.live.manifest_comparison import Difference, Drift, drift_status
 from lockflight.policy.promotion.revert_decision import tries_may_reset
@@ -20,6 +20,7 @@ from lockflight.policy.terms.plan import PlanProblem, Ref
 from lockflight.ports.errors import PortError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather import live_objects
+from lockflight.workflow.live.openings import without_work_of_activities
 from lockflight.workflow.live.own_work import work_stamp
 from lockflight.workflow.live.revert_drift import open_record, revert_drift
 from lockflight.workflow.live.unauthorized import record_findings, stored_record_name
@@ -232,6 +233,7 @@ async def record_differences(
     if recorded is None:
         # After a restart, continue with the open findings in the records.
         recorded = _recorded_findings(deps, environment, application)
+    differences = await without_work_of_activities(deps, environment, application, differences, recorded)
     since = f"since {deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
     findings = [continued_finding(difference, recorded) for difference in differences]
     present = {finding: recorded.get(finding, since) for finding in findings}
@@ -252,7 +254,8 @@ def _recorded_findings(deps: Deps, environment: Environment, application: str) -
         change = deps.store.get(ChangeRequest, environment.metadata.namespace, called)
         if change is None:
             return recorded
-        open_findings = (row for row in change.status.findings if row.settled is None)
+        compared = (row for row in change.status.findings if not row.revision.startswith(WRITTEN_UNTIL))
+        open_findings = (row for row in compared if row.settled is None)
         recorded |= {Finding(row.object, row.what, row.changed_by or ""): row.revision for row in open_findings}
     raise AssertionError
 
@@ -275,7 +278,8 @@ async def settle_findings(
 
     def with_ending(finding: FindingStatus) -> FindingStatus:
         stands = Finding(finding.object, finding.what, finding.changed_by or "") in present
-        if finding.settled is not None or stands or finding.object.startswith("Namespace/"):
+        is_compared = not finding.object.startswith("Namespace/") and not finding.revision.startswith(WRITTEN_UNTIL)
+        if finding.settled is not None or stands or not is_compared:
             return finding
         outcome = finding_outcome(finding, environment.metadata.name, target, row, covering_change)
         return finding.with_fields(settled=outcome, settled_at=now)

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.api import legacy, reasons
-from lockflight.api.address import cluster_of, namespace_in
+from lockflight.api.address import namespace_in
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, STACK_LABEL, Condition, condition
 from lockflight.api.environment import Environment
@@ -18,6 +18,7 @@ from lockflight.policy.access.guard import (
     is_guarded,
     recorded_guard_changes,
 )
+from lockflight.policy.changes.openings import why_not_covered
 from lockflight.policy.changes.unauthorized import (
     Finding,
     is_record_of,
@@ -29,6 +30,7 @@ from lockflight.policy.changes.unauthorized import (
 )
 from lockflight.ports.errors import ConflictError
 from lockflight.ports.operator import Severity
+from lockflight.workflow.live.openings import change_of_session, covering_activity, environment_of, note_opening
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.status import write_status
 
@@ -81,6 +83,15 @@ async def record_findings(
 
 def _is_recorded(deps: Deps, environment: Environment, application: str, findings: Sequence[Finding]) -> bool:
     """Whether the newest record in the store already has all findings."""
+    newest = _newest_record(deps, environment, application)
+    if newest is None:
+        return False
+    return record_has_findings(newest, findings, deps.clock.now()) or (
+        record_is_full(newest) and not _has_ended(newest)
+    )
+
+
+def _newest_record(deps: Deps, environment: Environment, application: str) -> ChangeRequest | None:
     stack = environment.metadata.namespace
     newest = None
     for number in itertools.count(1):
@@ -89,11 +100,7 @@ def _is_recorded(deps: Deps, environment: Environment, application: str, finding
             break
         if is_record_of(record, environment, application):
             newest = record
-    if newest is None:
-        return False
-    return record_has_findings(newest, findings, deps.clock.now()) or (
-        record_is_full(newest) and not _has_ended(newest)
-    )
+    return newest
 
 
 def _has_ended(change: ChangeRequest) -> bool:
@@ -168,42 +175,65 @@ async def _record_guard_changes(
 
 
 async def reconcile_break_glass(deps: Deps, name: str) -> datetime | None:
-    """End a namespace's emergency access when its time is over. Returns when that will be. Raises PortError."""
+    """Close a guard when its time is over, or its activity has lost its authorization. Returns when the time is over.
+
+    Raises PortError.
+    """
     namespace = deps.store.namespace(name)
     if namespace is None or namespace.break_glass is None:
         return None
-    environment = _environment_of(deps, namespace)
+    session, environment = namespace.break_glass, environment_of(deps, namespace)
+    activity, is_over = None, session.is_expired(deps.clock.now())
     if environment is not None:
         # Record it first: ending the access removes the annotations that prove it.
-        await _record_break_glass(deps, environment, name, namespace.break_glass)
-    if not namespace.break_glass.is_expired(deps.clock.now()):
+        activity = await _record_session(deps, environment, namespace, session)
+        if activity is not None and session.until is not None:
+            is_over = is_over or bool(why_not_covered(activity, environment, name, session.until))
+    access = _describe_access(name, activity)
+    if not is_over:
         if environment is not None:
-            message = f"emergency access to namespace {name}: {namespace.break_glass}"
-            deps.events.emit(environment, Severity.WARNING, reasons.BREAK_GLASS_ACTIVE, message)
-        return namespace.break_glass.until
+            severity = Severity.WARNING if activity is None else Severity.NORMAL
+            deps.events.emit(environment, severity, reasons.BREAK_GLASS_ACTIVE, f"{access}: {session}")
+        return session.until
     await deps.target.end_break_glass(name)
     deps.metrics.count("break_glass_ended_total", namespace=name)
     if environment is not None:
-        message = f"emergency access to namespace {name} has ended: {namespace.break_glass}"
+        message = f"{access} has ended: {session}"
         deps.events.emit(environment, Severity.NORMAL, reasons.BREAK_GLASS_ENDED, message)
     return None
 
 
-def _environment_of(deps: Deps, namespace: TargetNamespace) -> Environment | None:
-    labels = namespace.labels
-    environment = deps.store.get(Environment, labels.get(STACK_LABEL, ""), labels.get(ENVIRONMENT_LABEL, ""))
-    cluster = cluster_of(namespace.name)
-    return environment.in_cluster(cluster) if environment is not None and environment.deploys_to(cluster) else None
+def _describe_access(namespace: str, change: ChangeRequest | None) -> str:
+    if change is None or change.spec.activity is None:
+        return f"emergency access to namespace {namespace}"
+    return f"access to namespace {namespace} under change {change.metadata.name}"
 
 
-async def _record_break_glass(deps: Deps, environment: Environment, namespace: str, session: BreakGlassSession) -> None:
-    """Add a finding to the record of each application in the namespace. Opening or extending access again is a new
-    one."""
+async def _record_session(
+    deps: Deps, environment: Environment, namespace: TargetNamespace, session: BreakGlassSession
+) -> ChangeRequest | None:
+    """Record a session under its activity, which is returned, or else as emergency access."""
+    change = change_of_session(deps, environment.metadata.namespace, namespace)
+    if change is None:
+        change = await covering_activity(deps, environment, namespace.name, session)
+        change = change or await _record_break_glass(deps, environment, namespace.name, session)
+        if change is not None:
+            change = await note_opening(deps, environment, change, namespace.name, session)
+    return change if change is not None and change.spec.activity is not None else None
+
+
+async def _record_break_glass(
+    deps: Deps, environment: Environment, namespace: str, session: BreakGlassSession
+) -> ChangeRequest | None:
+    """Add a finding to the record of each application in the namespace, and return the first record. Opening or
+    extending access again is a new finding."""
     until = f"{session.until:%Y-%m-%dT%H:%M:%SZ}" if session.until else ""
     finding = Finding(f"Namespace/{namespace}", f"emergency access: {session}", session.by, until)
     running = {row.application for row in environment.status.targets if row.namespace == namespace}
-    for index, application in enumerate(sorted(running) or [_application_of(environment, namespace)]):
+    applications = sorted(running) or [_application_of(environment, namespace)]
+    for index, application in enumerate(applications):
         await record_findings(deps, environment, application, [finding], warn=index == 0)
+    return _newest_record(deps, environment, applications[0])
 
 
 def _application_of(environment: Environment, namespace: str) -> str:
@@ -219,9 +249,9 @@ def break_glass_condition(deps: Deps, environment: Environment, before: Sequence
     """Whether emergency access is open for one of the environment's namespaces; None if it never was."""
     stack, name = environment.metadata.namespace, environment.metadata.name
     open_ = [
-        f"emergency access to namespace {target_namespace.name}: {target_namespace.break_glass}"
-        for target_namespace in deps.store.namespaces_of(stack)
-        if target_namespace.break_glass is not None and target_namespace.labels.get(ENVIRONMENT_LABEL) == name
+        f"{_describe_access(each.name, change_of_session(deps, stack, each))}: {each.break_glass}"
+        for each in deps.store.namespaces_of(stack)
+        if each.break_glass is not None and each.labels.get(ENVIRONMENT_LABEL) == name
     ]
     if not open_ and all(previous.type != reasons.BREAK_GLASS_ACTIVE for previous in before):
         return None

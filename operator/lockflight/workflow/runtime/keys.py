@@ -72,6 +72,7 @@ class Index(StrEnum):
     CHANGES_FOLLOWING = "changes that follow a standard change"
     BULK_CHANGES_FOR = "bulk changes that name a stack, or a release of it"
     ACCESS_FOR = "changes that ask for access to an environment"
+    OPENINGS_IN = "changes under which the guard of a namespace was open"
     OWING_FOR = "changes that owe something for an environment"
     CHANGES_TO_DECIDE = "changes that may be waiting for somebody's decision"
     PROMOTIONS_UNDER_WAY = "promotions that have started and not ended"
@@ -125,6 +126,8 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
         yield Index.CHANGES_FOR, name
         if change.spec.access:
             yield Index.ACCESS_FOR, name
+    for namespace in dict.fromkeys(opening.namespace for opening in change.status.openings or ()):
+        yield Index.OPENINGS_IN, namespace
     if change.spec.release:
         yield Index.CHANGES_OF_RELEASE, change.spec.release
         yield Index.CHANGES_NAMING, change.spec.release

@@ -1,0 +1,87 @@
+"""Times in which the guard was open: which activity covers one, and what was written meanwhile."""
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.address import namespace_in
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import BREAK_GLASS_ANNOTATION, Manifest, find
+from lockflight.api.environment import Environment
+from lockflight.api.routine import MAX_OPENINGS, Opening, Write
+from lockflight.policy.access.grants import until_text
+from lockflight.policy.access.guard import BreakGlassSession
+from lockflight.policy.changes.unauthorized import finding_of
+from lockflight.policy.live.facts import ref_of, written_at
+from lockflight.policy.live.manifest_comparison import Difference
+from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.verdicts import format_utc
+
+
+def why_not_covered(change: ChangeRequest, environment: Environment, namespace: str, until: datetime) -> str:
+    """Why the change does not let the guard of a namespace be open until then; empty if it does."""
+    name, spec = change.metadata.name, change.spec
+    if spec.activity is None or spec.schedule is None:
+        return f"change {name} is no activity"
+    if environment.metadata.name not in spec.environments:
+        return f"change {name} is not for environment {environment.metadata.name}"
+    applications = spec.activity.applications
+    targets = (namespace_in(environment.target_namespace(application)) for application in applications)
+    if applications and namespace_in(namespace) not in targets:
+        return f"change {name} affects only {', '.join(applications)}, which does not run in {namespace}"
+    authorized = find(change.status.conditions, reasons.AUTHORIZED)
+    if authorized is None or change.status.observed_generation != change.metadata.generation:
+        return f"change {name} has not been checked since it was edited"
+    if authorized.status != "True":
+        return f"change {name} is not authorized ({authorized.message})"
+    if until > spec.schedule.end:
+        return f"the schedule of change {name} ends at {format_utc(spec.schedule.end)}"
+    return ""
+
+
+def is_opening_of(opening: Opening, session: BreakGlassSession | None) -> bool:
+    """Whether the opening is the record of this session."""
+    if session is None or opening.closed_at is not None:
+        return False
+    return session.until == opening.until and session.since in (None, opening.since)
+
+
+def opening_key(opening: Opening) -> str:
+    """Identifies an opening within its change."""
+    return f"{opening.namespace}/{until_text(opening.since)}/{until_text(opening.until)}"
+
+
+def with_opening(change: ChangeRequest, opening: Opening) -> tuple[Opening, ...]:
+    """The openings of a change with this one added or replaced. The audit trail keeps those that do not fit."""
+    openings = {opening_key(each): each for each in (*(change.status.openings or ()), opening)}
+    return tuple(openings.values())[-MAX_OPENINGS:]
+
+
+def write_of(difference: Difference) -> Write:
+    """A difference from the release, as something that an activity has written."""
+    # A field has another path in a pod than in its template.
+    digest = canonical_digest(
+        [str(difference.ref), difference.path.rpartition("/")[2], difference.what, difference.value]
+    )
+    finding = finding_of(difference)
+    is_mark = bool(difference.by) and not difference.path
+    return Write(
+        object=finding.object,
+        what="was changed" if is_mark else finding.what,
+        changed_by=finding.by or None,
+        difference=digest,
+    )
+
+
+def writes_between(objects: Iterable[Manifest], begin: datetime, end: datetime) -> Iterator[Write]:
+    """The objects that others than the deployer and Kubernetes last wrote in that time, according to their metadata."""
+    first, last = until_text(begin), until_text(end)
+    for obj in objects:
+        metadata = obj["metadata"]
+        # A ReplicaSet inherits the mark of its Deployment.
+        is_inherited = obj["kind"] == "ReplicaSet" and metadata.get("ownerReferences")
+        by = None if is_inherited else (metadata.get("annotations") or {}).get(BREAK_GLASS_ANNOTATION)
+        is_new = first <= metadata.get("creationTimestamp", "") <= last
+        if first <= written_at(obj) <= last or (is_new and by):
+            what = "was created" if is_new else "was changed"
+            yield Write(object=str(ref_of(obj))[:512], what=what, changed_by=by[:253] if by else None)

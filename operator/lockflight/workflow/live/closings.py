@@ -1,0 +1,108 @@
+"""When the guard of a namespace has closed, list what was written while it was open."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+
+from lockflight.api.auditrecord import AuditAction
+from lockflight.api.change_records import FindingStatus
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.routine import MAX_WRITES, Opening, Write
+from lockflight.policy.access.grants import until_text
+from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.changes.openings import is_opening_of, with_opening, writes_between
+from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, Finding
+from lockflight.ports.errors import RefusedError
+from lockflight.workflow.live.compare import _compare_namespace
+from lockflight.workflow.live.openings import environment_of, openings_in, seal_opening
+from lockflight.workflow.live.revert_drift import open_record
+from lockflight.workflow.live.unauthorized import record_findings
+from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.status import truncate, write_status
+
+
+async def reconcile_closings(deps: Deps, name: str) -> None:
+    """Complete the openings of a namespace whose session has ended, also before a restart. Raises PortError."""
+    namespace = deps.store.namespace(name)
+    environment = environment_of(deps, namespace) if namespace is not None else None
+    if namespace is None or environment is None or not _ended(deps, environment, namespace):
+        return
+    # Only a comparison finds what was deleted, and which fields differ.
+    with deps.store.without_tracking():
+        await _compare_namespace(deps, namespace)
+    for change, opening in _ended(deps, environment, namespace):
+        await _close(deps, environment, namespace, change, opening)
+
+
+def _ended(deps: Deps, environment: Environment, namespace: TargetNamespace) -> list[tuple[ChangeRequest, Opening]]:
+    return [
+        (change, opening)
+        for change, opening in openings_in(deps, environment.metadata.namespace, namespace.name)
+        if opening.closed_at is None and not is_opening_of(opening, namespace.break_glass)
+    ]
+
+
+async def _close(
+    deps: Deps, environment: Environment, namespace: TargetNamespace, change: ChangeRequest, opening: Opening
+) -> None:
+    now, next_session = deps.clock.now(), namespace.break_glass
+    end = min(opening.until, next_session.since) if next_session and next_session.since else opening.until
+    written, lacks = await _read_writes(deps, opening, end)
+    record = change.spec.unauthorized
+    found = [row for row in _findings(deps, environment, opening) if row.first_seen >= opening.since] if record else []
+    differences = (
+        *opening.writes,
+        *(Write(object=row.object, what=row.what, changed_by=row.changed_by) for row in found),
+    )
+    named = {(write.object, write.changed_by) for write in differences}
+    new = [write for write in written if (write.object, write.changed_by) not in named]
+    writes = (*differences, *new)
+    if len(writes) > MAX_WRITES:
+        lacks.append(f"{len(writes) - MAX_WRITES} more writes")
+    closed = opening.with_fields(
+        closed_at=now, writes=writes[:MAX_WRITES], incomplete=truncate("; ".join(lacks), 1024) or None
+    )
+    await seal_opening(deps, AuditAction.GUARD_CLOSED, environment, change, closed)
+    if record is not None:
+        # What has no mark was written by somebody whom the guard lets in anyway.
+        revision = f"{WRITTEN_UNTIL}{until_text(opening.until)}"
+        findings = [
+            Finding(write.object, f"{write.what} with emergency access", write.changed_by, revision)
+            for write in new
+            if write.changed_by
+        ]
+        await record_findings(deps, environment, record.application, findings)
+    change = deps.store.get(ChangeRequest, change.metadata.namespace, change.metadata.name) or change
+    rows = tuple(_with_writes(row, closed) for row in change.status.findings)
+    status = change.status.with_fields(openings=with_opening(change, closed), findings=rows)
+    await write_status(deps, change, status, guarded=True)
+
+
+async def _read_writes(deps: Deps, opening: Opening, end: datetime) -> tuple[Sequence[Write], list[str]]:
+    """The objects that were written, and the kinds that could not be read."""
+    writes, lacks = list[Write](), []
+    for api_version, kind in await deps.target.listable_kinds(opening.namespace):
+        try:
+            objects = await deps.target.all_metadata(opening.namespace, api_version, kind)
+        except RefusedError:
+            lacks.append(f"objects of kind {kind}, which the deployer may not list")
+        else:
+            writes += writes_between(objects, opening.since, end)
+    return writes, lacks
+
+
+def _findings(deps: Deps, environment: Environment, opening: Opening) -> Iterator[FindingStatus]:
+    """The findings about objects in the open records of all applications in the namespace."""
+    for target in environment.status.targets:
+        record = open_record(deps, environment, target.application) if target.namespace == opening.namespace else None
+        rows = record.status.findings if record is not None else ()
+        yield from (row for row in rows if not row.object.startswith("Namespace/"))
+
+
+def _with_writes(finding: FindingStatus, opening: Opening) -> FindingStatus:
+    """If it is the finding about this emergency access, with what was written."""
+    if (finding.object, finding.revision) != (f"Namespace/{opening.namespace}", until_text(opening.until)):
+        return finding
+    objects = ", ".join(dict.fromkeys(write.object for write in opening.writes))
+    outcome = f"closed; written meanwhile: {objects}" if objects else "closed; no write was found"
+    return finding.with_fields(settled=truncate(outcome, 512), settled_at=opening.closed_at)
