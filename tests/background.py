@@ -27,7 +27,7 @@ class Background:
 
     def __exit__(self, *_: object) -> None:
         try:
-            self.run(self._end())
+            self.end_tasks()
             self._ends.close()
         finally:
             self.loop.call_soon_threadsafe(self.loop.stop)
@@ -56,6 +56,10 @@ class Background:
             return started.result()
 
         return self.run(begun())
+
+    def end_tasks(self) -> None:
+        """End what ``begin`` has begun."""
+        self.run(self._end())
 
     async def _end(self) -> None:
         for task in self._tasks:

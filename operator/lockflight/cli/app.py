@@ -29,7 +29,7 @@ _WITHOUT_ONE_STACK: Final = frozenset({"adopt", "ui", "whoami"})
 """Commands that look for no stack: they draft a new one, or show all."""
 
 _ONLY_READING: Final = frozenset(
-    {"status", "why", "diff", "plan", "train", "calendar", "values", "compare", "report", "env", "rights"}
+    {"status", "why", "diff", "plan", "calendar", "values", "compare", "report", "env", "rights"}
     | {"cab agenda", "cab minutes", "drift show", "audit show", "audit rules"}
 )
 """Commands, and groups of commands, that change nothing and permit nothing."""
@@ -223,7 +223,7 @@ def command_options(command: F) -> F:
         app.finds_stack = name not in _WITHOUT_ONE_STACK and not kwargs.get("all_namespaces")
         if not app.finds_stack:
             return command(*args, **kwargs)
-        only_reads = bool({name, name.partition(" ")[0]} & _ONLY_READING)
+        only_reads = name == "train" or bool({name, name.partition(" ")[0]} & _ONLY_READING)
         return app.run_in_stack(partial(command, *args, **kwargs), only_reads=only_reads)
 
     return global_options(cast("F", checked), hidden=True)

@@ -22,14 +22,15 @@ from lockflight.cli.objects import list_all
 from lockflight.cli.options import root_option
 from lockflight.cli.rights import RoleHolders
 from lockflight.cli.stack_objects import calendars_of_stack, objects_in_root, read_stack
-from lockflight.insight.stack_objects import StackObjects
+from lockflight.cli.train_steps import TrainGroup, stack_names
+from lockflight.insight.trains import train_views
 from lockflight.insight.views import calendar as month_view
-from lockflight.insight.views.train import NoSuchTrain, TrainView, find_train, train_view
+from lockflight.insight.views.train import TrainView
 from lockflight.insight.views.train_rows import APPLICATION_HEADERS, OTHER_HEADERS, application_lines, other_rows
 from lockflight.operations.stacks import read_fates
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import Entry, Schedule, build_schedule
-from lockflight.policy.calendar.times import InvalidTime, read_day
+from lockflight.policy.calendar.times import read_day
 from lockflight.policy.changes import bulk
 
 _FEED_MONTHS = 12
@@ -172,7 +173,7 @@ def _grid(entries: Sequence[Entry], zone: ZoneInfo, month: date) -> None:
         click.echo("  ".join(cell.ljust(width) for cell in row).rstrip())
 
 
-@click.command(cls=Command)
+@click.group(cls=TrainGroup)
 @click.argument("day", required=False, metavar="[DAY|TRAIN]")
 @click.option("-A", "--all-namespaces", is_flag=True, help="All stacks.")
 @root_option
@@ -182,23 +183,16 @@ def train(app: App, day: str | None, *, all_namespaces: bool, root: str) -> None
     """Show what goes live with a release train, what is at risk and why, who has to act next, and by when.
 
     DAY looks like 2027-02-02, TRAIN like 2027.02. The default is the train that is in production or comes next.
-    Releases that missed the train stay in the list.
+    Releases that missed the train stay in the list. With a STEP instead of DAY, it acts on the whole train.
     """
-    stacks = _stacks(app, root, everywhere=all_namespaces)
-    calendars = {c.metadata.uid: c for stack in stacks for c in stack.train_calendars()}
-    if not calendars:
+    if click.get_current_context().invoked_subcommand is not None:
+        return
+    names = stack_names(app, root, everywhere=all_namespaces)
+    stacks = [read_stack(replace(app, chosen_namespace=name) if all_namespaces else app, root) for name in names]
+    views, problems = train_views(stacks, day, app.now())
+    if not views and not problems:
         msg = "no environment of tier Production here follows a ReleaseCalendar with release trains: see calendarRef"
         raise NotFoundError(msg)
-    views, problems = [], []
-    for calendar in calendars.values():
-        upcoming = [
-            stack for stack in stacks if calendar.metadata.uid in {c.metadata.uid for c in stack.train_calendars()}
-        ]
-        try:
-            next_train = find_train(calendar, day, app.now())
-            views.append(train_view(calendar, next_train, (stack.train_content() for stack in upcoming), app.now()))
-        except (InvalidTime, NoSuchTrain) as problem:
-            problems.append(str(problem))
     if not views:
         raise CliError("; ".join(problems))
     if app.as_data:
@@ -208,13 +202,6 @@ def train(app: App, day: str | None, *, all_namespaces: bool, root: str) -> None
         if number:
             click.echo()
         _show_train(view, {stack.stack: RoleHolders(replace(app, chosen_namespace=stack.stack)) for stack in stacks})
-
-
-def _stacks(app: App, root: str, *, everywhere: bool) -> list[StackObjects]:
-    if not everywhere:
-        return [read_stack(app, root)]
-    names = {e.metadata.namespace for e in list_all(app, Environment, None) if e.metadata.namespace != root}
-    return [read_stack(replace(app, chosen_namespace=name), root) for name in sorted(names)]
 
 
 def _show_train(view: TrainView, holders: dict[str, RoleHolders]) -> None:

@@ -145,10 +145,15 @@ class Decider:
     def read(self, kind: Kind, name: str, field: str) -> Matter:
         """The matter as it is now. Raises NotFoundError."""
         subject: Decidable = get(self._app, kind.model, name)  # type: ignore[type-var,assignment]
-        release, environments = None, self._environments
+        release = None
         with suppress(ForbiddenError, NotFoundError):
             if wanted := release_name(subject):
                 release = parse(self._app, Release, self._app.api.get(RELEASE, self._app.namespace, wanted))
+        return self.matter(subject, field, release)
+
+    def matter(self, subject: Decidable, field: str, release: Release | None) -> Matter:
+        """The matter of objects that were just read."""
+        environments = self._environments
         return Matter(subject, field, release, environments, persons_of(environments) if environments else None)
 
     @cached_property

@@ -10,11 +10,11 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import Tier, find
+from lockflight.api.common import ChangeType, Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.reasons import CADENCE, SUCCEEDED
-from lockflight.api.release import Boarded, Release
+from lockflight.api.release import Boarded, Release, ReleaseType
 from lockflight.api.releasecalendar import FrozenTrain, ReleaseCalendar, TrainStatus
 from lockflight.insight.views.rule import describe_versions
 from lockflight.insight.views.train_tasks import Task, TrainTasks
@@ -238,6 +238,8 @@ class StackContent:
     changes: Sequence[ChangeRequest] = ()
     freezes: Sequence[Any] = field(default=())
     environments: Sequence[Environment] = ()
+    needs_forecasts: bool = field(default=True, kw_only=True)
+    """False is much quicker, and enough to know who is on the train: whatever waits for it is on track."""
 
     @cached_property
     def fates(self) -> Fates:
@@ -388,10 +390,13 @@ def _passenger(  # noqa: PLR0913
         return passenger(*_since_deployment(calendar, environment, status, fate), start=deployed_at)
     if status.phase is not None and status.phase.executing:
         return passenger(Standing.DEPLOYING, f"is being deployed to {environment}")
+    has_missed = row.name != train.name or now >= train.production_until
+    if not content.needs_forecasts and not has_missed and not _may_go_before(release, changes):
+        return passenger(Standing.ON_TRACK, "")
     path = forecast_path(content.gates, release, environment, now)
     forecast = partial(passenger, path=path, start=path.start)
     tasks = tuple(TrainTasks(calendar, train, content.gates, release, path, changes).find())
-    if row.name != train.name or now >= train.production_until:
+    if has_missed:
         later_train = f"; it is on train {row.name} now" if row.name != train.name else ""
         why = f"did not start in time{later_train}"
         return forecast(Standing.MISSED, why, tasks=_without_deadlines(tasks))
@@ -403,6 +408,12 @@ def _passenger(  # noqa: PLR0913
     if not tasks:
         return forecast(Standing.READY, "nothing is missing")
     return forecast(_standing_with(tasks), "", tasks=tasks)
+
+
+def _may_go_before(release: Release, changes: Iterable[ChangeRequest]) -> bool:
+    """Whether the release or one of its changes asks for another route."""
+    is_scheduled = release.spec.type in (None, ReleaseType.SCHEDULED)
+    return not is_scheduled or any(each.spec.type is not ChangeType.NORMAL or each.spec.hotfix for each in changes)
 
 
 def _rejections(content: StackContent, release: Release) -> Iterator[str]:

@@ -24,6 +24,7 @@ _FORMS: Final = (
     ("/canary/{stack}/{name}", "pause.continue_canary"),
     ("/hold/{stack}/{name}", "pause.hold"),
     ("/resume/{stack}/{name}", "pause.resume"),
+    ("/trains/{name}", "train_step.respond"),
     ("/freeze", "freeze.declare"),
     ("/lift/{stack}/{name}", "freeze.lift"),
 )

@@ -2,6 +2,7 @@
 
 import asyncio
 import shlex
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 
@@ -12,17 +13,23 @@ from lockflight.api.common import Tier
 from lockflight.api.delegation import Delegation
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
-from lockflight.api.kinds import AnyObject
+from lockflight.api.kinds import RELEASE_CALENDAR, AnyObject
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
+from lockflight.insight.roles import required_roles
 from lockflight.insight.stack_objects import StackObjects
+from lockflight.insight.trains import train_views
 from lockflight.insight.views.headline import who_acts
-from lockflight.insight.views.train import NoSuchTrain, StackContent, TrainView, find_train, train_view
+from lockflight.insight.views.train import TrainView
 from lockflight.insight.views.train_cause import cause
-from lockflight.policy.calendar.times import InvalidTime
+from lockflight.operations.train.listing import Step
+from lockflight.operations.train.steps import STEPS
+from lockflight.policy.terms.rights import APPROVAL_ROLES
+from lockflight.web.forms import Line
 from lockflight.web.pages.calendar import followed_calendars
+from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 
@@ -51,6 +58,7 @@ async def show(visit: Visit) -> web.Response:
         visible=visible,
         day=day,
         views=views,
+        offers={view.calendar: await _offers(visit, readable, view) for view in views},
         problems=problems,
         cause=cause,
         who_acts=who_acts,
@@ -76,16 +84,37 @@ async def _read(visit: Visit, readable: ReadableObjects, stack: str) -> list[Any
 def _trains(
     root: str, objects: Mapping[str, Iterable[AnyObject]], now: datetime, day: str | None
 ) -> tuple[list[TrainView], list[str]]:
-    """The train of each calendar that production follows, and what is wrong with the others."""
-    calendars: dict[str, tuple[ReleaseCalendar, list[StackContent]]] = {}
-    for name, of_stack in objects.items():
-        stack = StackObjects(name, root, of_stack, now)
-        for uid, calendar in {each.metadata.uid: each for each in stack.train_calendars()}.items():
-            calendars.setdefault(uid, (calendar, []))[1].append(stack.train_content())
-    views, problems = [], []
-    for calendar, contents in calendars.values():
-        try:
-            views.append(train_view(calendar, find_train(calendar, day, now), contents, now))
-        except (InvalidTime, NoSuchTrain) as error:
-            problems.append(str(error))
-    return views, problems
+    return train_views((StackObjects(name, root, of_stack, now) for name, of_stack in objects.items()), day, now)
+
+
+async def _offers(visit: Visit, readable: ReadableObjects, view: TrainView) -> list[Line]:
+    """The steps that the person may take in any stack of the train. Raises PortError."""
+    stacks, offers = sorted({each.stack for each in view.passengers}), []
+    environments = readable.all(Environment, (*stacks, visit.site.root))
+    roles = sorted({role for each in environments for role in required_roles(each.spec.dump())})
+
+    async def may(step: Step, namespace: str) -> bool:
+        verb, resource = step.right
+        if resource == APPROVAL_ROLES:
+            return bool(await visit.person.roles(verb, namespace, roles))
+        return await visit.person.may(Right(verb, resource, namespace))
+
+    for step in STEPS.values() if stacks else ():
+        is_for_calendar = step.right[1] == RELEASE_CALENDAR.plural
+        namespaces = [view.calendar.partition("/")[0]] if is_for_calendar else stacks
+        answers = await asyncio.gather(*(may(step, each) for each in namespaces))
+        allowed = [each for each, answer in zip(namespaces, answers, strict=True) if answer]
+        if allowed:
+            environment = _next_environment(view) if step.name == "promote" else None
+            address = visit.link(
+                "trains", step.name, day=view.train.name, stack=stacks if is_for_calendar else allowed, env=environment
+            )
+            offers.append(Line(step.verb, address))
+    return offers
+
+
+def _next_environment(view: TrainView) -> str | None:
+    """The environment to which most releases have to be promoted next."""
+    paths = (each.path.stages for each in view.passengers if each.path is not None)
+    ahead = (next((s.environment for s in stages if not (s.passed or s.promotion)), None) for stages in paths)
+    return next((name for name, _ in Counter(filter(None, ahead)).most_common(1)), None)

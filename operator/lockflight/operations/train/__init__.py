@@ -1,0 +1,1 @@
+"""One step for a whole release train, for the commands and the pages."""

@@ -1,0 +1,122 @@
+"""The items of the steps in which people decide: sign-offs and reviews."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lockflight.api.change_records import ReviewOutcome
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
+from lockflight.api.promotion import Phase, Promotion
+from lockflight.insight.views.headline import not_yet
+from lockflight.operations.decisions import Assessment, Decider, Vote, require_valid
+from lockflight.operations.errors import CliError, InputError, UnreachableError
+from lockflight.operations.matters import APPROVED, REVIEW, SIGN_OFFS, foreseen_refusal, offered_outcomes
+from lockflight.operations.train.deploying import on_board
+from lockflight.operations.train.listing import Answers, Item, Member, Train
+from lockflight.operations.train.topics import topics_of
+from lockflight.policy.approvals.failures import describe_replacement, replaced_failures
+from lockflight.policy.changes.emergency import open_debts
+from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.terms.plan import short_digest
+
+
+def _deciders(train: Train) -> dict[str, Decider]:
+    """One for each stack, because it remembers the person's rights there."""
+    return {stack: Decider(app) for stack, app in {each.app.namespace: each.app for each in train.members}.items()}
+
+
+def to_sign_off(train: Train, answers: Answers) -> Iterator[Item]:
+    """The deployments that wait for a sign-off, and those that the person has signed off."""
+    deciders = _deciders(train)
+    for member in on_board(train):
+        decider = deciders[member.app.namespace]
+        for promotion in member.promotions:
+            name, status = promotion.metadata.name, promotion.status
+            if answers.get("env") not in (None, "", promotion.spec.environment_ref.name):
+                continue
+            item = member.item("", name, ("sign-off", member.app.namespace, name))
+            has_decided = any(each.by == decider.name for each in status.sign_offs)
+            if status.phase is Phase.AWAITING_SIGN_OFF or (status.phase is Phase.SUCCEEDED and has_decided):
+                try:
+                    yield _sign_off(member, promotion, item, decider, answers.get("role", ""))
+                except UnreachableError:
+                    raise
+                except (CliError, InputError) as error:
+                    yield replace(item, text=error.message)
+
+
+def _sign_off(member: Member, promotion: Promotion, item: Item, decider: Decider, role: str) -> Item:
+    """Raises CliError and InputError if the person's sign-off would not count."""
+    matter = decider.matter(promotion, SIGN_OFFS, member.release)
+    own = matter.own_decision(decider.name)
+    if own is not None and own.choice == APPROVED:
+        return replace(item, text=f"you have signed off as {own.role}", is_done=True)
+    if promotion.status.phase is Phase.SUCCEEDED:
+        return replace(item, text="others have signed off", is_done=True)
+    vote, digest = decider.check(matter, Vote(APPROVED, role)), matter.digest or ""
+    if refusal := foreseen_refusal(matter, decider.name):
+        raise CliError(refusal)
+
+    def act(answers: Answers, _chosen: Sequence[Item]) -> str:
+        commented = replace(vote, comment=answers.get("comment", ""))
+        require_valid(commented.errors)
+        current = decider.read(PROMOTION, item.name, SIGN_OFFS)
+        decider.check(current, commented)
+        decider.record(current, promotion.metadata.generation, commented.fields(digest))
+        return f"signed off as {vote.role}, plan {short_digest(digest)[:12]}"
+
+    checks = ", ".join(f"{each.name} {each.state.lower()}" for each in promotion.status.verification)
+    text = f"sign off in {promotion.spec.environment_ref.name} as {vote.role}" + (f" ({checks})" if checks else "")
+    basis = (promotion.metadata.uid, promotion.metadata.generation, digest)
+    return replace(item, text=text, act=act, topics=tuple(_sign_off_topics(member, promotion)), basis=basis)
+
+
+def _sign_off_topics(member: Member, promotion: Promotion) -> Iterator[str]:
+    yield from topics_of(member)
+    if member.passenger.replaces:
+        yield f"is late, in place of {member.passenger.replaces}"
+    yield from route_warnings(member.release, promotion)
+    yield from map(describe_replacement, replaced_failures(member.release, (promotion,)))
+    yield from (f"{each.by} ({each.role}) said not yet: {each.comment}" for each in not_yet(promotion))
+
+
+def to_review(train: Train, answers: Answers) -> Iterator[Item]:
+    """The changes under which the train's releases were deployed."""
+    deciders = _deciders(train)
+    for member in on_board(train):
+        for change in (each for each in member.changes if each.status.used_by):
+            item = member.item("", change.metadata.name, ("changes", member.app.namespace, change.metadata.name))
+            try:
+                yield _review(member, change, item, deciders[member.app.namespace], answers.get("role", ""))
+            except UnreachableError:
+                raise
+            except (CliError, InputError) as error:
+                yield replace(item, text=error.message)
+
+
+def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider, role: str) -> Item:
+    """Raises CliError and InputError if the person's review would not count."""
+    if change.status.phase is ChangePhase.CLOSED:
+        return replace(item, text=f"is closed as {change.status.outcome}", is_done=True)
+    matter, passenger = decider.matter(change, REVIEW, member.release), member.passenger
+    outdated = max(use.earlier_reviews or 0 for use in change.status.used_by)
+    if (index := matter.last_index(decider.name)) is not None and index >= outdated:
+        return replace(item, text="you have reviewed it", is_done=True)
+    outcome = offered_outcomes(change, [passenger.fate] if passenger.fate else [])[0]
+    role = decider.check(matter, Vote(APPROVED, role)).role
+
+    def act(answers: Answers, _chosen: Sequence[Item]) -> str:
+        current = decider.read(CHANGE_REQUEST, item.name, REVIEW)
+        assessment = decider.check_review(current, Assessment(outcome, answers["summary"], role))
+        decider.record(current, change.metadata.generation, assessment.fields())
+        return f"reviewed as {role}: {outcome}"
+
+    topics = [fate.explain(member.view.zone) for fate in passenger.earlier]
+    if passenger.replaces:
+        topics.append(f"was late, in place of {passenger.replaces}")
+    if outcome is not ReviewOutcome.SUCCESSFUL:
+        topics.append(passenger.why or "it did not go as planned")
+    if debts := open_debts(change):
+        topics.append(f"still owes {', '.join(dict.fromkeys(each.gate for each in debts))}")
+    basis = (change.metadata.uid, change.metadata.generation, len(change.status.used_by))
+    return replace(item, text=f"review as {role}: {outcome}", act=act, topics=tuple(topics), basis=basis)

@@ -1,0 +1,162 @@
+"""The items of the steps that move releases: promote them, raise their changes, and roll them back."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
+from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.insight.views.train import Standing
+from lockflight.operations import changes, rollbacks
+from lockflight.operations.errors import CliError, InputError, NotFoundError, UnreachableError
+from lockflight.operations.objects import create, get
+from lockflight.operations.promotions import ensure_promotion, has_ended, requires_change
+from lockflight.operations.train.listing import Answers, Item, Member, Train
+from lockflight.operations.train.topics import topics_of
+
+_STOPPED = (Phase.ABORTED, Phase.REJECTED, Phase.FAILED, Phase.ROLLED_BACK, Phase.EXPIRED)
+
+
+def on_board(train: Train) -> Iterator[Member]:
+    """The releases that have not missed the train."""
+    return (each for each in train.members if each.passenger.standing is not Standing.MISSED)
+
+
+def to_promote(train: Train, answers: Answers) -> Iterator[Item]:
+    """Each release whose stack has the environment. Raises NotFoundError if none has."""
+    environment, members = answers["env"], list(on_board(train))
+    names = dict.fromkeys(name for each in members for name in each.objects.effective_environments)
+    if members and environment not in names:
+        msg = f"no stack on this train has an environment {environment}: they have {', '.join(names)}"
+        raise NotFoundError(msg)
+    return (_promotion(each, environment) for each in members if environment in each.objects.effective_environments)
+
+
+def _promotion(member: Member, environment: str) -> Item:
+    there = [each for each in member.promotions if each.spec.environment_ref.name == environment]
+    if under_way := next((each for each in there if not has_ended(each) and not each.spec.abort), None):
+        return replace(member.item(f"promotion {under_way.metadata.name} exists"), is_done=True)
+    has_succeeded = bool(there) and there[-1].status.phase is Phase.SUCCEEDED
+    if has_succeeded or any(each.name == environment and each.signed for each in member.release.status.environments):
+        return replace(member.item(f"has passed {environment}"), is_done=True)
+    topics = [*topics_of(member)]
+    if there and (last := there[-1]).status.phase in _STOPPED:
+        topics.append(f"promotion {last.metadata.name} has ended as {last.status.phase}")
+
+    def act(_answers: Answers, _chosen: Sequence[Item]) -> str:
+        promotion, result = ensure_promotion(member.app, member.name, environment, None, Action.DEPLOY)
+        return f"promotion {promotion['metadata']['name']} {result}"
+
+    basis = (member.release.metadata.uid, member.release.status.digest)
+    return replace(member.item(f"promote to {environment}"), act=act, topics=tuple(topics), basis=basis)
+
+
+def to_raise(train: Train, _answers: Answers) -> Iterator[Item]:
+    """Each release, for each production environment."""
+    return (_change(member, environment) for member in on_board(train) for environment in member.production)
+
+
+def _change(member: Member, environment: str) -> Item:
+    app, name = member.app, f"{member.name}-{environment}"
+    for change in (each for each in member.changes if environment in each.spec.environments):
+        if change.status.used_by or not (change.spec.cancel or (change.status.phase and change.status.phase.ended)):
+            page = ("changes", app.namespace, change.metadata.name)
+            return replace(member.item(f"has change {change.metadata.name}", name, page), is_done=True)
+    for bulk in (each for each in member.release.status.bulk_changes or () if environment in each.environments):
+        return replace(member.item(f"has bulk change {bulk.name}", name), is_done=True)
+    target = _environment(member, environment)
+    drafted = changes.possible_draft(app, member.release, target)
+    if "rollbackPlan" not in drafted:
+        options = "--assessment RISK --security-impact IMPACT --strategy STRATEGY --step STEP"
+        command = app.command(f"change new --release {member.name} --env {environment} {options}")
+        return member.item(f"Helm cannot roll it back, so its change needs a rollback plan: {command}", name)
+
+    def act(answers: Answers, chosen: Sequence[Item]) -> str:
+        statements = {
+            "reason": f"{member.name} goes to {environment} with train {member.view.train.name}.",
+            "risk": {"assessment": answers["assessment"]},
+            "impact": {"security": answers["security-impact"]},
+        }
+        spec, called = changes.completed(drafted, statements), changes.default_name(app, member.name, environment)
+        changes.check_fit(app, spec, called)
+        create(app, ChangeRequest, called, spec.dump())
+        return f"change {called} raised"
+
+    text = f"raise a normal change for {environment}, with rollback plan {drafted['rollbackPlan']['strategy']}"
+    topics = (*topics_of(member), *(["cannot be rolled back"] if member.release.spec.irreversible() else ()))
+    basis = (member.release.metadata.uid, member.release.status.digest, drafted)
+    return replace(member.item(text, name), act=act, topics=topics, basis=basis)
+
+
+def _environment(member: Member, name: str) -> Environment:
+    return member.objects.store.get(Environment, member.app.namespace, name) or get(member.app, Environment, name)
+
+
+def to_roll_back(train: Train, _answers: Answers) -> Iterator[Item]:
+    """What the train has brought to production, the latest first, so that what requires others goes before them."""
+    deployed = [
+        (promotion.status.execution.started_at, member, promotion.spec.environment_ref.name)
+        for member in on_board(train)
+        for promotion in member.promotions
+        if promotion.status.execution is not None and promotion.spec.environment_ref.name in member.production
+    ]
+    deployed.sort(key=lambda each: each[0], reverse=True)
+    targets = {(member.app.namespace, member.name, environment): member for _, member, environment in deployed}
+    for (_, _, environment), member in targets.items():
+        try:
+            yield _rollback(member, environment)
+        except UnreachableError:
+            raise
+        except CliError as error:
+            yield member.item(error.message, f"{member.name}-{environment}")
+
+
+def _rollback(member: Member, environment: str) -> Item:
+    """Raises CliError if there is no way back."""
+    app, application, target = member.app, member.release.spec.application, _environment(member, environment)
+    item = partial(member.item, name=f"{member.name}-{environment}")
+    if under_way := _rollback_under_way(member, environment):
+        return replace(item(f"promotion {under_way.metadata.name} rolls it back"), is_done=True)
+    if member.passenger.standing in (Standing.ROLLED_BACK, Standing.REMOVED):
+        return replace(item(member.passenger.why), is_done=True)
+    if member.passenger.standing is Standing.DEPLOYING:
+        command = app.command(f"abort {member.promotions[-1].metadata.name}")
+        return item(f"it is being deployed: to stop that and undo it, run {command}")
+    running = rollbacks.runs_there(app, target, application)
+    if running.release != member.name:
+        return replace(item(f"{environment} runs {running.release}"), is_done=member.passenger.has_failed)
+    release = rollbacks.ran_before(app, target, running)
+    rollbacks.refuse_closed_way(app, target, running, release)
+    change = rollbacks.covering_change(app, target, running, release, release)
+    needs_change = change is None and requires_change(target)
+
+    def act(answers: Answers, _chosen: Sequence[Item]) -> str:
+        if rollbacks.runs_there(app, get(app, Environment, environment), application).release != member.name:
+            msg = f"{environment} runs another release by now: look again"
+            raise CliError(msg)
+        if needs_change and not answers.get("assessment"):
+            msg = "its rollback needs a change of its own, and that needs a risk assessment"
+            raise InputError(msg, field="assessment")
+        reason = answers["reason"]
+        request = rollbacks.RollbackRequest(Action.ROLLBACK, release, target, reason, answers.get("assessment"))
+        name = change or rollbacks.ensure_change(app, request)[0]
+        promotion, result = ensure_promotion(app, release.metadata.name, environment, name, Action.ROLLBACK, reason)
+        waits = f"; it waits for the approval of change {name}" if needs_change else ""
+        return f"promotion {promotion['metadata']['name']} {result}{waits}"
+
+    text = f"roll {environment} back to {release.metadata.name}" + (f", under change {change}" if change else "")
+    topics = ("no change covers its rollback anymore, so a new one has to be approved",) if needs_change else ()
+    return replace(item(text), act=act, topics=topics, basis=(running.promotion_uid, release.metadata.uid))
+
+
+def _rollback_under_way(member: Member, environment: str) -> Promotion | None:
+    store, stack = member.objects.store, member.app.namespace
+    for promotion in store.list(Promotion, stack):
+        spec, release = promotion.spec, store.get(Release, stack, promotion.spec.release_ref.name)
+        is_open = spec.action is Action.ROLLBACK and not has_ended(promotion) and not spec.abort
+        is_its = release is not None and release.spec.application == member.release.spec.application
+        if is_open and is_its and spec.environment_ref.name == environment:
+            return promotion
+    return None

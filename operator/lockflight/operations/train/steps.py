@@ -1,0 +1,104 @@
+"""The steps, in the order in which a train needs them. Each becomes a command and a form."""
+
+from dataclasses import replace
+from typing import Final
+
+from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION, RELEASE, RELEASE_CALENDAR
+from lockflight.operations.train import deciding, deploying, stopping
+from lockflight.operations.train.listing import Question, Step
+from lockflight.policy.terms.rights import APPROVAL_ROLES, SIGN_OFF
+
+_ENVIRONMENT: Final = Question(name="env", label="Environment", metavar="ENVIRONMENT", shapes_list=True)
+_ROLE: Final = Question(name="role", label="Your role, if several count", metavar="ROLE", shapes_list=True)
+_REASON: Final = Question(name="reason", label="Reason", required=True)
+_HOLD: Final = ("patch", RELEASE.plural)
+
+_STEPS: Final = (
+    Step(
+        name="promote",
+        verb="Promote",
+        purpose="Promote the releases of a train to an environment.",
+        items=deploying.to_promote,
+        right=("create", PROMOTION.plural),
+        questions=(replace(_ENVIRONMENT, required=True),),
+    ),
+    Step(
+        name="sign-off",
+        verb="Sign off",
+        purpose="Sign off on the releases of a train that wait for you.",
+        items=deciding.to_sign_off,
+        right=(SIGN_OFF, APPROVAL_ROLES),
+        questions=(_ENVIRONMENT, _ROLE, Question(name="comment", label="Comment")),
+    ),
+    Step(
+        name="raise",
+        verb="Raise changes",
+        purpose="Raise the normal changes with which the releases of a train go to production.",
+        items=deploying.to_raise,
+        right=("create", CHANGE_REQUEST.plural),
+        questions=(
+            Question(name="assessment", label="What could go wrong, and how you checked", required=True),
+            Question(name="security-impact", label="Impact on security", required=True),
+        ),
+    ),
+    Step(
+        name="review",
+        verb="Review",
+        purpose="Review and close the changes that a train has carried out.",
+        items=deciding.to_review,
+        right=("review", APPROVAL_ROLES),
+        questions=(_ROLE, Question(name="summary", label="What happened, and lessons learned", required=True)),
+    ),
+    Step(
+        name="hold",
+        verb="Hold",
+        purpose="Put the releases of a train on hold. Their approvals stay.",
+        items=stopping.to_hold,
+        right=_HOLD,
+        questions=(_REASON,),
+    ),
+    Step(
+        name="unhold",
+        verb="Resume",
+        purpose="End the hold on the releases of a train.",
+        items=stopping.to_unhold,
+        right=_HOLD,
+    ),
+    Step(
+        name="move",
+        verb="Move",
+        purpose="Move a train to another time. Its releases move with it.",
+        items=stopping.to_move,
+        right=("patch", RELEASE_CALENDAR.plural),
+        questions=(
+            Question(
+                name="to",
+                label="New start in production, in the calendar's time zone",
+                metavar="TIME",
+                required=True,
+                shapes_list=True,
+            ),
+            _REASON,
+        ),
+    ),
+    Step(
+        name="drop",
+        verb="Take off",
+        purpose="Take releases off a train: hold them, abort their promotions to production, and cancel their changes.",
+        items=stopping.to_drop,
+        right=_HOLD,
+        questions=(_REASON,),
+        preselects=False,
+        is_dangerous=True,
+    ),
+    Step(
+        name="rollback",
+        verb="Roll back",
+        purpose="Roll back what a train has brought to production.",
+        items=deploying.to_roll_back,
+        right=("create", PROMOTION.plural),
+        questions=(_REASON, Question(name="assessment", label="What could go wrong, if a new change is needed")),
+        is_dangerous=True,
+    ),
+)
+STEPS: Final = {step.name: step for step in _STEPS}

@@ -1,0 +1,172 @@
+"""The items of the steps that delay releases: hold them, end the hold, take them off the train, and move the train."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from pydantic import ValidationError
+
+from lockflight.api.changerequest import ENDED
+from lockflight.api.in_force import as_written
+from lockflight.api.kinds import RELEASE_CALENDAR
+from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
+from lockflight.insight.views.train import Standing, TrainView
+from lockflight.operations.changes import cancel_change
+from lockflight.operations.errors import CliError, InputError
+from lockflight.operations.freezes import hold_release, wall_clock
+from lockflight.operations.objects import edit_by_name, invalid, parse
+from lockflight.operations.promotions import abort_promotion, has_ended
+from lockflight.operations.session import Session
+from lockflight.operations.train.deploying import on_board
+from lockflight.operations.train.listing import Answers, Item, Member, Train
+from lockflight.operations.train.topics import objections_to
+from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
+from lockflight.policy.calendar.trains import trains
+
+_WAITING = (Standing.READY, Standing.ON_TRACK, Standing.AT_RISK)
+
+
+def _not_live(train: Train) -> list[Member]:
+    """The releases that may still start in a production environment."""
+    passengers = (each for view in train.views for each in view.passengers)
+    waiting = {(each.stack, each.release) for each in passengers if each.standing in _WAITING}
+    return [each for each in on_board(train) if (each.app.namespace, each.name) in waiting]
+
+
+def to_hold(train: Train, _answers: Answers) -> Iterator[Item]:
+    """Each release that is not in production yet. A hold is never too late to be wanted, so it relies on nothing."""
+    return map(_hold, _not_live(train))
+
+
+def _hold(member: Member) -> Item:
+    if (hold := member.release.hold) is not None:
+        return replace(member.item(f"is on hold: {hold.reason}"), is_done=True)
+
+    def act(answers: Answers, _chosen: Sequence[Item]) -> str:
+        hold_release(member.app, member.name, answers["reason"])
+        return "put on hold"
+
+    return replace(member.item("put on hold"), act=act)
+
+
+def to_unhold(train: Train, _answers: Answers) -> Iterator[Item]:
+    """Each release that is not in production. Those that were held together have the same reason."""
+    members = [each for each in train.members if each.passenger.standing in (*_WAITING, Standing.MISSED)]
+    reasons = Counter(each.release.hold.reason for each in members if each.release.hold)
+    (usual, count), *others = reasons.most_common(2) or [("", 0)]
+    is_clear = count > 1 and all(other < count for _, other in others)
+    return (_unhold(each, usual if is_clear else None) for each in members)
+
+
+def _unhold(member: Member, usual_reason: str | None) -> Item:
+    if (hold := member.release.hold) is None:
+        return replace(member.item("is not on hold"), is_done=True)
+
+    def act(_answers: Answers, _chosen: Sequence[Item]) -> str:
+        hold_release(member.app, member.name, None)
+        return "the hold has ended"
+
+    topics = (*(["was held for a reason of its own"] if hold.reason != usual_reason else ()), *objections_to(member))
+    basis = (member.release.metadata.uid, member.release.metadata.generation)
+    return replace(member.item(f"end the hold: {hold.reason}"), act=act, topics=topics, basis=basis)
+
+
+def to_drop(train: Train, _answers: Answers) -> Iterator[Item]:
+    """Each release that is not in production yet."""
+    return map(_drop, _not_live(train))
+
+
+def _drop(member: Member) -> Item:
+    app = member.app
+    promotions = [
+        each.metadata.name
+        for each in member.promotions
+        if each.spec.environment_ref.name in member.production
+        and not (has_ended(each) or each.spec.abort or each.status.execution)
+    ]
+    changes = [
+        each.metadata.name
+        for each in member.changes
+        if not (each.status.phase in ENDED or each.spec.cancel or each.status.used_by)
+    ]
+    effects = [
+        *([] if member.release.hold else ["put it on hold"]),
+        *(f"abort promotion {name}" for name in promotions),
+        *(f"cancel change {name}" for name in changes),
+    ]
+    if not effects:
+        return replace(member.item("is on hold, and has no open change"), is_done=True)
+
+    def act(answers: Answers, _chosen: Sequence[Item]) -> str:
+        # The hold comes first, so that nothing starts in between.
+        if member.release.hold is None:
+            hold_release(app, member.name, answers["reason"])
+        for name in promotions:
+            abort_promotion(app, name)
+        for name in changes:
+            cancel_change(app, name, answers["reason"])
+        return f"taken off; to let it take a train again, run {app.command(f'unhold {member.name}')}"
+
+    return replace(member.item(", ".join(effects)), act=act, basis=(member.release.metadata.uid,))
+
+
+def to_move(train: Train, answers: Answers) -> Iterator[Item]:
+    """The train of each calendar. Raises InputError."""
+    try:
+        to = parse_wall_time(answers["to"])
+    except InvalidTime as error:
+        msg = f"{answers['to']!r} is not a date and time: write one such as 2027-03-02T09:00"
+        raise InputError(msg, field="to") from error
+    if to.year not in YEARS[1:-1]:
+        msg = f"the year {to.year} is not possible"
+        raise InputError(msg, field="to")
+    return (_move(train.in_namespace(view.calendar.partition("/")[0]), view, to) for view in train.views)
+
+
+def _move(app: Session, view: TrainView, to: datetime) -> Item:
+    name, train = view.calendar.partition("/")[2], view.train
+    item = Item(stack=app.namespace, name=name, text="", page=("rules", app.namespace, RELEASE_CALENDAR.plural, name))
+    manifest = app.api.get(RELEASE_CALENDAR, app.namespace, name)
+    # An edit that still waits for approval is kept.
+    calendar = as_written(parse(app, ReleaseCalendar, manifest))
+    earlier = next((each for each in calendar.spec.moved_trains if each.name == train.name), None)
+    if earlier is not None and parse_wall_time(earlier.production) == to:
+        return replace(item, text=view.unapproved or f"train {train.name} is moved to that time", is_done=True)
+    if wall_time_to_instant(to, view.zone) <= app.now():
+        return replace(item, text=f"{to:%Y-%m-%d %H:%M} has passed in {view.zone.key}: choose a later time")
+    # Otherwise they would move along: later releases would board, and UAT would close again.
+    passed = {"cutOff": train.cut_off, "candidate": train.candidate}
+    kept = {key: wall_clock(time.astimezone(view.zone)) for key, time in passed.items() if time <= app.now()}
+
+    def moves(reason: str) -> tuple[MovedTrain, ...]:
+        try:
+            move = MovedTrain.model_validate(
+                {"name": train.name, "production": wall_clock(to), "reason": reason, **kept}
+            )
+        except ValidationError as error:
+            raise invalid(error) from error
+        return (*(each for each in calendar.spec.moved_trains if each is not earlier), move)
+
+    try:
+        moved = calendar.with_fields(spec=calendar.spec.with_fields(moved_trains=moves("planned")))
+        trains(moved).find_train(train.name, train.production)
+    except InvalidTime as error:
+        return replace(item, text=str(error))
+
+    def act(answers: Answers, _chosen: Sequence[Item]) -> str:
+        current = app.api.get(RELEASE_CALENDAR, app.namespace, name)
+        if current["metadata"].get("generation") != manifest["metadata"].get("generation"):
+            msg = "somebody has just edited the calendar: look again"
+            raise CliError(msg)
+        edit_by_name(
+            app, RELEASE_CALENDAR, current, {"movedTrains": [each.dump() for each in moves(answers["reason"])]}
+        )
+        if calendar.status.plan_digest is None:
+            return "moved"
+        return f"it moves once others have run {app.command(f'rule approve releasecalendar/{name}')}"
+
+    times = f"from {train.production.astimezone(view.zone):%a %Y-%m-%d %H:%M} to {to:%a %Y-%m-%d %H:%M}"
+    text = f"move train {train.name} {times} ({view.zone.key}), for all stacks that follow this calendar"
+    topics = (view.unapproved,) if view.unapproved else ()
+    return replace(item, text=text, act=act, topics=topics, basis=(calendar.metadata.uid, calendar.metadata.generation))

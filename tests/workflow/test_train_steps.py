@@ -1,0 +1,159 @@
+"""One step for a whole train: a list, one question, a result for each item, and nothing twice."""
+
+import json
+
+import pytest
+
+from lockflight.cli.commands import UnreachableError
+from tests.unit.cli.fakes import Clock, FakeApi, run
+from tests.workflow.fleet import RAISE, Fleet, small_fleet
+
+OLD = {"api": "1.0.0", "ledger": "1.0.0", "web": "1.0.0", "issuer": "1.0.0"}
+NEW = dict.fromkeys(OLD, "1.1.0")
+_TESTED = []
+
+
+@pytest.fixture
+async def fleet(tmp_path) -> Fleet:
+    """February 16: 1.1.0 of each service has passed UAT."""
+    if not _TESTED:
+        fleet = await small_fleet(tmp_path)
+        await fleet.build_all("1.1.0")
+        await fleet.through_uat("2027-02-16")
+        _TESTED.append(fleet)
+    return await _TESTED[0].copy()
+
+
+def as_api(fleet):
+    """The objects as they are now, and a clock. Nothing that is written there reaches the operator."""
+    api, clock = FakeApi(*fleet.cluster.all_raw()), Clock()
+    api.namespace, clock.time = "shop", fleet.clock.now()
+    return api, clock
+
+
+def phases(fleet, kind):
+    return {
+        raw["metadata"]["name"]: raw["status"].get("phase") for raw in fleet.cluster.all_raw() if raw["kind"] == kind
+    }
+
+
+async def test_a_train_goes_live_is_rolled_back_and_closed_with_its_true_outcome(fleet):
+    await fleet.to_production()
+    await fleet.until("2027-02-23")
+    assert fleet.in_production() == NEW
+
+    said = await fleet.run("jo", "train rollback --reason 'Refunds are paid twice' --except web")
+    assert said.count("Roll back: 2 of 2?") == 1
+    assert fleet.in_production() == {**NEW, "api": "1.0.0", "ledger": "1.0.0"}
+    assert "2 done before" in await fleet.run("jo", "train rollback --reason again --except web")
+
+    said = await fleet.run("carl", "train review -A --role cab --summary 'See INC-7.'")
+    assert "run the command again with: shop/api-1.1.0-production shop/ledger-1.1.0-production" in said
+    assert phases(fleet, "ChangeRequest")["api-1.1.0-production"] == "Review"
+    await fleet.run("carl", "train review api ledger --role cab --summary 'See INC-7.'")
+    outcomes = {
+        name: (await fleet.status("ChangeRequest", f"{name}-1.1.0-production"))["outcome"] for name in ("api", "web")
+    }
+    assert outcomes == {"api": "BackedOut", "web": "Successful"}
+    assert set(phases(fleet, "ChangeRequest").values()) == {"Closed"}
+
+
+async def test_a_hold_stops_the_train_and_a_release_that_was_taken_off_stays_off(fleet):
+    await fleet.to_production()
+    assert "Missing argument" in await fleet.run("jo", "train drop --reason late", exit_code=2)
+    await fleet.run("jo", "train drop web --reason 'Not ready'")
+    assert phases(fleet, "ChangeRequest")["web-1.1.0-production"] == "Canceled"
+    assert phases(fleet, "Promotion")["web-1.1.0-production"] == "Aborted"
+    await fleet.run("jo", "train hold -A --reason INC-7")
+    await fleet.until("2027-02-23")
+    assert fleet.in_production() == OLD
+
+    assert "! was held for a reason of its own" in await fleet.run("jo", "train unhold -A")
+    for step in (RAISE, "train promote --env production"):
+        assert "! is on hold: Not ready" in await fleet.run("jo", step)
+    assert fleet.in_production() == {**NEW, "web": "1.0.0"}
+    assert "web-1.1.0-production-2" not in phases(fleet, "Promotion") | phases(fleet, "ChangeRequest")
+
+
+async def test_a_train_moves_once_that_is_approved_and_keeps_its_cut_off(fleet):
+    await fleet.to_production()
+    assert "would overtake" in await fleet.run("petra", "train move --to 2027-04-20T09:00 --reason x", exit_code=1)
+    assert "is not a date" in await fleet.run("petra", "train move --to soon --reason x", exit_code=2)
+    move = "train move --to 2027-03-02T09:00 --reason 'Audit week'"
+    assert "rule approve releasecalendar/releases" in await fleet.run("petra", move)
+    assert "1 done before" in await fleet.run("petra", move)
+    await fleet.approve_rules()
+    with fleet.team("shop"):
+        await fleet.build("api", "1.2.0")
+    assert (await fleet.status("Release", "api-1.2.0"))["trains"][0]["name"] == "2027.03"
+    await fleet.until("2027-02-23")
+    assert fleet.in_production() == OLD
+    await fleet.until("2027-03-02")
+    assert fleet.in_production() == NEW
+
+
+async def test_an_item_that_is_refused_stops_no_other_and_what_needs_discussing_is_left_out(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    source = {"branch": "main", "tag": "v1.1.0", "authors": ["quinn"]}
+    await fleet.build_all("1.1.0", {"api": {"source": source}})
+    await fleet.run("jo", "hold web-1.1.0 --reason 'Ask legal'")
+
+    said = await fleet.run("quinn", "train sign-off --role qa", exit_code=1)
+
+    assert "four eyes" in said
+    assert "error: refused: shop/api-1.1.0-system-test" in said
+    tested = {name: phases(fleet, "Promotion")[f"{name}-1.1.0-system-test"] for name in ("api", "ledger", "web")}
+    assert tested == {"api": "AwaitingSignOff", "ledger": "Succeeded", "web": "AwaitingSignOff"}
+
+
+async def test_a_plan_that_changes_after_the_list_was_shown_is_not_signed_off(tmp_path, monkeypatch):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build_all("1.1.0")
+    api, clock = as_api(fleet)
+
+    def answer(*_, **__):
+        api.objects["Promotion", "shop", "api-1.1.0-system-test"]["status"]["plan"]["digest"] = "sha256:" + "f" * 64
+        return True
+
+    monkeypatch.setattr("click.confirm", answer)
+    for (kind, _, _), each in api.objects.items():
+        if kind == "Promotion":
+            each["status"].setdefault("signOffs", [])
+    result = run(api, "train", "sign-off", "--role", "qa", clock=clock, terminal=True)
+
+    assert "shop/api-1.1.0-system-test: refused: it has changed since the list was shown" in result.output
+    assert api.writes == [("append", "ledger-1.1.0-system-test"), ("append", "web-1.1.0-system-test")]
+
+
+async def test_after_an_outage_the_same_command_does_the_rest(fleet):
+    api, clock = as_api(fleet)
+    command = ("train", "promote", "--env", "production", "--yes", "-o", "json")
+
+    def fail_after_the_first():
+        api.refuse = UnreachableError("connection refused") if api.writes else None
+
+    api.before_create = fail_after_the_first
+    assert run(api, *command, clock=clock).exit_code == 5
+    api.before_create, api.refuse = lambda: None, None
+    result = run(api, *command, clock=clock)
+
+    assert [each["result"] for each in json.loads(result.stdout)["items"]] == ["done before", "done", "done"]
+    assert [name for _, name in api.writes] == [f"{name}-1.1.0-production" for name in ("api", "ledger", "web")]
+
+
+@pytest.mark.parametrize(
+    ("line", "exit_code", "words"),
+    [
+        ("train hold --reason x --except ledgr --yes", 2, "ledgr: not on the list, which has api, ledger, web"),
+        ("train hold --reason x", 2, "cannot ask for confirmation without a terminal"),
+        ("train promote --env prod --yes", 3, "no stack on this train has an environment prod"),
+        ("train hold --reason x --train 2027-02-22 --yes", 3, "the next one is 2027.02"),
+        ("train -A hold", 2, "the step comes first"),
+        ("train 2027.02 -A", 0, "issuer"),
+    ],
+)
+async def test_bad_input_changes_nothing(fleet, line, exit_code, words):
+    api, clock = as_api(fleet)
+    result = run(api, *line.split(), clock=clock)
+    assert (result.exit_code, api.writes) == (exit_code, [])
+    assert words in result.output
