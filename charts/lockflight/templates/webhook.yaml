@@ -76,7 +76,9 @@ webhooks:
 {{- $path := printf "/%s" (trimSuffix ".lockflight.dev" $webhook.name) }}
 {{- $service := dict "name" $name "namespace" $.Release.Namespace "port" 443 "path" $path }}
 {{- $_ := set $webhook "clientConfig" (ternary (dict "url" (print $url $path)) (dict "service" $service) (ne $url "")) }}
-{{- if ne $path "/stamp-break-glass" }}
+{{- if and (eq $path "/stamp-routine") (not (dig "markBreakGlass" true $values)) }}
+{{- /* Without marks, the webhook sees no workloads. */}}
+{{- else if ne $path "/stamp-break-glass" }}
 {{ list $webhook | toYaml }}
 {{- else if $marks }}
 {{- $tier := dict "key" "lockflight.dev/tier" "operator" "In" "values" $deny }}

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:771de5c354a63eb33f029a695454a85833a6b907dddc2db46f6b965737126e0c '
+      'sha256:7678e4061c76d91229126c1792bc0f9b3315d77983225c332ef78c870ad6965a '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

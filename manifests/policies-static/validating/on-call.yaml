@@ -148,7 +148,7 @@ spec:
       'with purpose OnCall, you can only run a CronJob as it is: use kubectl create job NAME --from=cronjob/CRONJOB'
       + (
         variables.fromCronJob
-          ? ', with a name that does not begin with lockflight. If the webhook of Lockflight is down, also set spec.suspend to true, and annotation lockflight.dev/started-by to '
+          ? ', with a name that does not begin with lockflight. If Lockflight has not stamped it, also set spec.suspend to true, and annotation lockflight.dev/started-by to '
             + variables.user
         : ''
       )

@@ -52,8 +52,8 @@ _CHECKS = (
         "!variables.isJob || variables.heldJob || !variables.limited",
         "'with purpose OnCall, you can only run a CronJob as it is: use kubectl create job NAME "
         "--from=cronjob/CRONJOB' + "
-        "(variables.fromCronJob ? ', with a name that does not begin with lockflight. If the webhook of Lockflight "
-        f"is down, also set spec.suspend to true, and annotation {STARTED_BY_ANNOTATION} to ' + variables.user : '')",
+        "(variables.fromCronJob ? ', with a name that does not begin with lockflight. If Lockflight has not stamped "
+        f"it, also set spec.suspend to true, and annotation {STARTED_BY_ANNOTATION} to ' + variables.user : '')",
         "Forbidden",
     ),
 )

@@ -530,3 +530,12 @@ def test_the_settings_of_argo_cd_are_judged_only_if_all_were_read(cluster, findi
     assert ("p, role:admin, applications, delete/*" in text) == ("no opening is in sight" in text) == may_read_rules
     assert ("the settings of Argo CD in argocd" in text) != may_read_rules
     assert "does not heal itself" in text
+
+
+@pytest.mark.parametrize(("verb", "warns"), [("get", True), ("update", False)])
+def test_an_emergency_group_that_cannot_write_is_a_warning(cluster, doctor, verb, warns):
+    cluster.installs()
+    cluster.paths["/apis"] = {"groups": [{"name": "lockflight.dev"}]}
+    cluster.put(environment("production", "Production", "2.4.0"))
+    cluster.binds(may(verb, "deployments", "apps"), kind="Group", name="lockflight-break-glass")
+    assert ("lockflight-break-glass cannot write in payments-production" in " ".join(doctor().output.split())) == warns

@@ -153,6 +153,18 @@ def test_a_namespace_in_another_cluster_is_named_with_its_cluster(command: str) 
     assert "repeat this command with --context" in result.stderr
 
 
+def test_closing_says_where_to_look_if_the_operator_does_not_list_the_writes() -> None:
+    api = FakeApi(
+        {**PRODUCTION, "metadata": {**PRODUCTION["metadata"], "labels": {"lockflight.dev/stack": "payments"}}}
+    )
+    assert run(api, "guard", "open", "prod").exit_code == 2
+    assert "has no change chg-1" in run(api, "guard", "open", "prod", "--change", "chg-1").stderr
+    run(api, "guard", "open", "prod", "--reason", "INC-1")
+    result = run(api, "guard", "close", "prod")
+    assert (result.exit_code, annotations(api)) == (0, {})
+    assert "has not listed it yet: see lockflight -n payments audit show" in result.stderr
+
+
 def test_an_invalid_duration_is_invalid_usage() -> None:
     result = run(FakeApi(PRODUCTION), "guard", "open", "prod", "--reason", "x", "--for", "a while")
     assert result.exit_code == 2

@@ -39,6 +39,15 @@ def made(server: FakeApi, kind: str, name: str) -> dict[str, Any]:
     return spec
 
 
+def test_a_rollback_says_that_it_undoes_scaling_by_hand() -> None:
+    server = api(tier="Integration")
+    assert "scaling" not in run(api(tier="Integration"), "rollback", "payments", "--env", "production").stderr
+    scaled = {"application": "payments", "namespace": "n", "object": "Deployment web", "replicas": 3, "promoted": 2}
+    server.objects["Environment", STACK, "production"]["status"]["scaled"] = [scaled]
+    result = run(server, "rollback", "payments", "--env", "production")
+    assert "undoes scaling by hand (Deployment web has 3 replicas, promoted was 2)" in result.stderr
+
+
 def test_without_change_control_only_a_promotion_is_created() -> None:
     server = api(tier="Integration")
     assert run(server, "rollback", "payments", "--env", "production").exit_code == 0

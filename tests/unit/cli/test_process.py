@@ -86,6 +86,15 @@ def rules_of(folder: Path) -> list[Any]:
 # Writing
 
 
+def test_a_group_that_is_on_call_may_do_routine_work_in_production(folder: Path) -> None:
+    result = init(*BASICS, "--group", "on-call=sre")
+    assert (result.exit_code, conflicts(result)) == (0, []), result.output
+    entry = {"level": "Operate", "purpose": "OnCall", "subjects": [{"kind": "Group", "name": "sre"}]}
+    assert [rule["spec"]["tier"] for rule in rules_of(folder) if entry in rule["spec"].get("access", ())] == [
+        "Production"
+    ]
+
+
 def test_it_writes_three_short_files_and_says_what_remains(folder: Path) -> None:
     result = init(*BASICS)
     assert result.exit_code == 0, result.output
@@ -161,6 +170,7 @@ def test_many_applications_share_several_standard_changes(folder: Path) -> None:
         (("--group", "board=x"), "one of the roles cab,"),
         (("--user", "admins=petra"), "only groups"),
         (("--group", "admins=payments-developers"), "must not administer"),
+        (("--group", "on-call=payments-developers"), "must not operate production"),
         (("--group", "cab="), "write ROLE=NAME"),
         (("--group", "cab=a\nb"), "invisible"),
         (("--group", "cab={team}-cab"), "same for all teams"),

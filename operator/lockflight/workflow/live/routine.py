@@ -9,7 +9,7 @@ from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Manifest
 from lockflight.api.environment import Environment
-from lockflight.api.routine import MAX_SCALED, ScaledWorkload
+from lockflight.api.routine import MAX_SCALED, MAX_WRITES, ScaledWorkload, Write
 from lockflight.policy.access.ladder import has_on_call
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.changes.routine import (
@@ -29,7 +29,7 @@ from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather.snapshot import effective_environment
-from lockflight.workflow.live.openings import environment_of
+from lockflight.workflow.live.openings import environment_of, openings_in, write_opening
 from lockflight.workflow.live.own_work import read_expected
 from lockflight.workflow.plans.writers import writers_in
 from lockflight.workflow.runtime.deps import Deps
@@ -62,11 +62,22 @@ async def record_routine_work(
         expected = await deps.comparisons.applied(stamps[place], target.namespace, read)
         for row, operation in scalings((obj.manifests[0] for obj in expected), live[place], writers, target):
             scaled.append(row)
-            operations += [operation] if row not in before else []
+            if row not in before and not await _list_if_open(deps, environment, target.namespace, operation):
+                operations.append(operation)
         for operation in operations:
             await _record(deps, environment, target.namespace, operation)
     status = environment.status.with_fields(scaled=tuple(scaled[:MAX_SCALED]) or None)
     return await write_status(deps, environment, status, guarded=True)
+
+
+async def _list_if_open(deps: Deps, environment: Environment, namespace: str, scaling: Operation) -> bool:
+    """While the guard is open, others can scale too, so list it with the opening. Returns whether it was open."""
+    for change, opening in openings_in(deps, environment.metadata.namespace, namespace):
+        if opening.closed_at is None:
+            writes = dict.fromkeys((*opening.writes, Write(object=str(scaling.ref), what=scaling.what)))
+            await write_opening(deps, change, opening.with_fields(writes=tuple(writes)[:MAX_WRITES]))
+            return True
+    return False
 
 
 async def _record(deps: Deps, environment: Environment, namespace: str, operation: Operation) -> None:
