@@ -1276,6 +1276,29 @@ spec:
                           maxLength: 71
                           pattern: ^sha256:[0-9a-f]{64}$
                           type: string
+                        generated:
+                          description: 'If unstable: the values of Secrets that the chart generates, which count as data.
+                            If this is absent then, all its Secrets are kept in rollbacks and removals.'
+                          items:
+                            description: The keys of a Secret whose values its chart generates.
+                            properties:
+                              keys:
+                                description: Names of the keys.
+                                items:
+                                  maxLength: 384
+                                  type: string
+                                maxItems: 64
+                                type: array
+                              object:
+                                description: Kind and name, such as Secret/database.
+                                maxLength: 384
+                                type: string
+                            required:
+                            - object
+                            - keys
+                            type: object
+                          maxItems: 64
+                          type: array
                         images:
                           description: Images in the manifests.
                           items:

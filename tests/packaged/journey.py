@@ -9,6 +9,7 @@ import yaml
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Outcome, Phase
+from lockflight.api.removals import Effect
 from lockflight.assets import asset
 from lockflight.devcluster.external import push_chart
 from lockflight.devcluster.operator import NAMESPACE
@@ -19,7 +20,7 @@ from tests.packaged.clusters import HELM, PRODUCTION_CLUSTER, Clusters, run
 from tests.packaged.contents import Contents, Object, Secrets, objects_in, secret_names, secret_values
 from tests.packaged.target import Target, poll
 
-FIRST, SECOND = "1.0.0", "1.0.1"
+FIRST, SECOND, WITH_CONSENT = "1.0.0", "1.0.1", "1.0.2"
 _EVIDENCE = ("--evidence", "unit-tests=Passed", "--evidence", "static-analysis=Passed")
 _NOT_STARTED = (None, Phase.WAITING, Phase.ON_HOLD)
 
@@ -86,6 +87,7 @@ class Journey:
         repository = f"oci://{self._hub.registry}/charts"
         run(self._hub, "jo", "helm", "push", self._chart.archive, repository, "--plain-http")
         self._release(FIRST, f"{repository}/{self._chart.name}", "--chart-version", self._chart.version)
+        self._integrate(FIRST)
 
     def _install_in_production(self) -> None:
         self._promote(FIRST)
@@ -95,10 +97,15 @@ class Journey:
             raise StepError(f"plain Helm installs what is missing: {secret_names(missing)}")
 
     def _upgrade(self) -> None:
-        self._release(
-            SECOND, push_chart(self._hub, self._chart.unpack(self._folder / "next"), self._chart.next_version)
-        )
-        self._promote(SECOND)
+        version = SECOND
+        chart = push_chart(self._hub, self._chart.unpack(self._folder / "next"), self._chart.next_version)
+        self._release(version, chart)
+        if secrets := self._needing_consent(version):
+            version = WITH_CONSENT
+            self._release(version, chart, *(f"--delete-data={name}" for name in secrets))
+            self.notes.append(f"needs consent for {', '.join(secrets)}")
+        self._integrate(version)
+        self._promote(version)
         upgraded = self._production.secrets()
         changed = {key for key, value in self._installed.items() if upgraded.get(key) != value}
         if changed:
@@ -148,7 +155,25 @@ class Journey:
     def _release(self, version: str, *chart: str) -> None:
         identity = ("--application", self._stack, "--version", version)
         self._lockflight("release", "create", *identity, "--chart", *chart, *self._chart.values_option, *_EVIDENCE)
+
+    def _integrate(self, version: str) -> None:
         self._expect_success(f"{self._stack}-{version}-integration", self._integration, _action(version))
+
+    def _needing_consent(self, version: str) -> list[str]:
+        """The Secrets because of which the release waits. Plain Helm has to replace a value in each."""
+
+        def refused(status: Object) -> list[str]:
+            removals = status.get("plan", {}).get("removals", ())
+            return [each["object"] for each in removals if each["effect"] == Effect.NOT_ALLOWED]
+
+        def is_judged(status: Object) -> bool:
+            return status.get("phase") not in _NOT_STARTED or bool(refused(status))
+
+        names = refused(self._wait("promotions", f"{self._stack}-{version}-integration", is_judged, self._patience))
+        renewed = {f"Secret/{name}" for name, _ in self._renewed_by_plain_helm()} if names else set()
+        if false_alarms := sorted(set(names) - renewed):
+            raise StepError(f"plain Helm keeps what needs consent: {', '.join(false_alarms)}")
+        return names
 
     def _promote(self, version: str) -> None:
         release = f"{self._stack}-{version}"

@@ -12,6 +12,7 @@ import (
 
 	"helm.sh/helm/v4/pkg/action"
 	"helm.sh/helm/v4/pkg/kube"
+	releasev1 "helm.sh/helm/v4/pkg/release/v1"
 )
 
 // Deleting objects of these kinds deletes data. The operator has the same rules in policy/plans/data_objects.py.
@@ -33,6 +34,9 @@ type protection struct {
 func (c *kubeClient) deletable(objects kube.ResourceList) (kube.ResourceList, error) {
 	var found kube.ResourceList
 	for _, info := range objects.Filter(hasName) {
+		if c.hasBecomeHook(info) {
+			continue
+		}
 		live, err := readLive(info)
 		if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 			continue
@@ -47,6 +51,22 @@ func (c *kubeClient) deletable(objects kube.ResourceList) (kube.ResourceList, er
 		}
 	}
 	return found, nil
+}
+
+// HasBecomeHook tells that the revision of this action has the object as a hook, which Helm takes for one that is dropped.
+// The hook has created it anew, so it lacks the marks with which the operator spares an object.
+func (c *kubeClient) hasBecomeHook(info *resource.Info) bool {
+	if c.history.own == nil {
+		return false
+	}
+	return slices.ContainsFunc(c.history.own.Hooks, func(hook *releasev1.Hook) bool {
+		isTest := !slices.ContainsFunc(hook.Events, func(event releasev1.HookEvent) bool { return event != releasev1.HookTest })
+		if isTest || hook.Kind != kindOf(info) || hook.Name != info.Name {
+			return false
+		}
+		objects, err := c.buildRecorded(hook.Manifest, false)
+		return err == nil && slices.ContainsFunc(objects, func(each *resource.Info) bool { return c.fullName(each) == c.fullName(info) })
+	})
 }
 
 // Delete is how Helm deletes hooks, and the objects of a release that is uninstalled.

@@ -9,6 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 )
 
+// LookupFunction is the template function `lookup`.
+type lookupFunction = func(apiVersion, kind, namespace, name string) (map[string]any, error)
+
 // Installation stands in for a cluster that has nothing but the objects of one rendered chart.
 type installation []unstructured.Unstructured
 
@@ -65,7 +68,7 @@ func (i installation) lookup(apiVersion, kind, namespace, name string) (map[stri
 
 // SecretsSeen notes what a chart reads from the cluster's Secrets, so that the operator can keep it out of an artifact.
 type secretsSeen struct {
-	next   func(apiVersion, kind, namespace, name string) (map[string]any, error)
+	next   lookupFunction
 	values sets.Set[string]
 }
 

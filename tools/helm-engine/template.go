@@ -3,17 +3,26 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
+	"k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"helm.sh/helm/v4/pkg/action"
 	"helm.sh/helm/v4/pkg/chart"
 	"helm.sh/helm/v4/pkg/chart/common"
 	"helm.sh/helm/v4/pkg/chart/loader"
 	"helm.sh/helm/v4/pkg/cli/values"
+	kubefake "helm.sh/helm/v4/pkg/kube/fake"
+	"helm.sh/helm/v4/pkg/release"
+	releasecommon "helm.sh/helm/v4/pkg/release/common"
 	releasev1 "helm.sh/helm/v4/pkg/release/v1"
+	"helm.sh/helm/v4/pkg/storage"
+	"helm.sh/helm/v4/pkg/storage/driver"
 )
 
 func init() {
@@ -23,7 +32,13 @@ func init() {
 
 // Template does what `helm template` does, with two differences. Charts see only the APIs in --api-versions. And a chart
 // that refuses an upgrade when `lookup` finds nothing, such as its password, finds the objects of its own installation.
+//
+// The helm program has neither --installed, a file with the objects that `lookup` finds, nor --revision. With the first,
+// the output ends with the Secrets that the chart has asked for in vain.
 func template(ctx context.Context, args []string) (string, error) {
+	if index := slices.Index(args, "--installed"); index >= 0 && index+1 < len(args) {
+		return templateWithObjects(ctx, slices.Delete(slices.Clone(args), index, index+2), args[index+1])
+	}
 	rendered, isUpgrade, err := render(ctx, args, nil)
 	if err != nil && isUpgrade {
 		rendered, err = renderAfterInstallation(ctx, args)
@@ -31,12 +46,42 @@ func template(ctx context.Context, args []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return manifestsOf(rendered), nil
+}
+
+func templateWithObjects(ctx context.Context, args []string, file string) (string, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "", err
+	}
+	var given struct {
+		Namespace string           `json:"namespace"`
+		Objects   []map[string]any `json:"objects"`
+	}
+	if err := json.Unmarshal(text, &given); err != nil {
+		return "", err
+	}
+	installed, missed := newInstallation(given.Objects, given.Namespace), sets.New[string]()
+	rendered, _, err := render(ctx, args, func(apiVersion, kind, namespace, name string) (map[string]any, error) {
+		found, err := installed.lookup(apiVersion, kind, namespace, name)
+		if kind == "Secret" && len(found) == 0 {
+			missed.Insert(fmt.Sprintf("# Secret not found: %q\n", namespace+"/"+name))
+		}
+		return found, err
+	})
+	if err != nil {
+		return "", err
+	}
+	return manifestsOf(rendered) + strings.Join(sets.List(missed), ""), nil
+}
+
+func manifestsOf(rendered *releasev1.Release) string {
 	var text strings.Builder
 	fmt.Fprintln(&text, strings.TrimSpace(rendered.Manifest))
 	for _, hook := range rendered.Hooks {
 		fmt.Fprintf(&text, "---\n# Source: %s\n%s\n", hook.Path, hook.Manifest)
 	}
-	return text.String(), nil
+	return text.String()
 }
 
 func renderAfterInstallation(ctx context.Context, args []string) (*releasev1.Release, error) {
@@ -48,15 +93,15 @@ func renderAfterInstallation(ctx context.Context, args []string) (*releasev1.Rel
 	if err != nil {
 		return nil, err
 	}
-	upgraded, _, err := render(ctx, args, newInstallation(objects, first.Namespace))
+	upgraded, _, err := render(ctx, args, newInstallation(objects, first.Namespace).lookup)
 	return upgraded, err
 }
 
-// Render renders the chart once, and tells whether that was for an upgrade. `lookup` finds what is installed, if not nil.
-func render(ctx context.Context, args []string, installed installation) (*releasev1.Release, bool, error) {
+// Render renders the chart once, and tells whether that was for an upgrade. Without lookup, charts find nothing.
+func render(ctx context.Context, args []string, lookup lookupFunction) (*releasev1.Release, bool, error) {
 	configuration := action.NewConfiguration()
-	if installed != nil {
-		configuration.CustomTemplateFuncs = map[string]any{"lookup": installed.lookup}
+	if lookup != nil {
+		configuration.CustomTemplateFuncs = map[string]any{"lookup": lookup}
 	}
 	install := action.NewInstall(configuration)
 	install.DryRunStrategy = action.DryRunClient
@@ -69,6 +114,7 @@ func render(ctx context.Context, args []string, installed installation) (*releas
 	flags.StringVar(&install.Namespace, "namespace", "", "")
 	flags.BoolVar(&install.IncludeCRDs, "include-crds", false, "")
 	flags.BoolVar(&install.IsUpgrade, "is-upgrade", false, "")
+	number := flags.Int("revision", 1, "")
 	if err := parse(flags, args, 2); err != nil {
 		return nil, false, err
 	}
@@ -87,12 +133,32 @@ func render(ctx context.Context, args []string, installed installation) (*releas
 	if err != nil {
 		return nil, false, err
 	}
-	result, err := install.RunWithContext(ctx, loaded, given)
+	var result release.Releaser
+	if *number > 1 {
+		// An installation always renders revision 1, even as an upgrade.
+		configuration.Capabilities = common.DefaultCapabilities.Copy()
+		configuration.Capabilities.KubeVersion, configuration.Capabilities.APIVersions = *version, *apiVersions
+		client := action.NewUpgrade(configuration)
+		client.Namespace, client.DryRunStrategy, client.ResetValues = install.Namespace, action.DryRunClient, true
+		if err = pretendRevision(configuration, install.ReleaseName, install.Namespace, *number-1); err == nil {
+			result, err = client.RunWithContext(ctx, install.ReleaseName, loaded, given)
+		}
+	} else {
+		result, err = install.RunWithContext(ctx, loaded, given)
+	}
 	if err != nil {
 		return nil, install.IsUpgrade, err
 	}
 	rendered := result.(*releasev1.Release)
 	return rendered, install.IsUpgrade, planned.inRevision(rendered)
+}
+
+// PretendRevision lets the next dry run upgrade an empty revision of that number, without a cluster.
+func pretendRevision(configuration *action.Configuration, name, namespace string, number int) error {
+	configuration.KubeClient = &kubefake.PrintingKubeClient{Out: io.Discard}
+	configuration.Releases = storage.Init(driver.NewMemory())
+	info := &releasev1.Info{Status: releasecommon.StatusDeployed}
+	return configuration.Releases.Create(&releasev1.Release{Name: name, Namespace: namespace, Version: number, Info: info})
 }
 
 // NewFlags knows no flag yet. One that is not supported is an error, never ignored.

@@ -74,6 +74,11 @@ class HelmCommands:
         self._retirements: dict[HelmEngine, asyncio.TimerHandle] = {}
         self._closing: set[asyncio.Task[None]] = set()
 
+    @property
+    def has_engine(self) -> bool:
+        """Whether the engine runs the commands, and not the helm program."""
+        return self._engine is not None
+
     async def act(  # noqa: PLR0913
         self,
         args: Sequence[str],

@@ -3,12 +3,13 @@
 import asyncio
 import gzip
 import io
+import json
 import re
 import shutil
 import tarfile
 import tempfile
 import time
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 from pathlib import Path
@@ -38,6 +39,8 @@ _RENDERINGS = 2
 _MAX_RENDERING_BYTES = 16 * 1_048_576
 _LEFTOVER_SECONDS = 600.0
 _LOOKUP = re.compile(rb"\blookup\s+[\"`$.(]")
+_MISSED_SECRET = re.compile(r'^# Secret not found: "([-a-z0-9]{1,63})/([a-z0-9][-.a-z0-9]{0,252})"$', re.MULTILINE)
+"""As tools/helm-engine/template.go writes it."""
 
 
 class _TemplateError(RenderError):
@@ -60,7 +63,7 @@ class HelmRenderer:
         """All objects that would be applied. Raises RenderError; ChartError if the cached chart was changed."""
         apis = job.apis.union(capabilities.api_versions)
         manifests = await self._manifests(job, capabilities, apis)
-        rendered = await self._parser.parse(manifests)
+        rendered = await self._parse(job, manifests)
         if not manifests.has_crds_folder:
             return rendered
         # The definitions in a chart's folder crds are applied first, so its templates see these APIs.
@@ -68,7 +71,13 @@ class HelmRenderer:
         if not own:
             return rendered
         del rendered
-        return await self._parser.parse(await self._manifests(job, capabilities, apis | own))
+        return await self._parse(job, await self._manifests(job, capabilities, apis | own))
+
+    async def _parse(self, job: HelmJob, manifests: Manifests) -> Rendered:
+        rendered = await self._parser.parse(manifests)
+        if job.installed is None:
+            return rendered
+        return replace(rendered, missed_secrets=tuple(_MISSED_SECRET.findall(manifests.text())))
 
     async def _manifests(self, job: HelmJob, capabilities: Capabilities, apis: frozenset[str]) -> Manifests:
         """They are parsed afterwards, so that a large chart that waits for memory leaves its place to others.
@@ -87,6 +96,9 @@ class HelmRenderer:
             self._render_places.taken(job.namespace),
             working_folder(self._scratch, job.chart, job.values) as folder,
         ):
+            if job.installed is not None:
+                flags = await self._installation_flags(job, folder)
+                return await self._template(job, folder, capabilities.kube_version, apis, flags)
             try:
                 return await self._template(job, folder, capabilities.kube_version, apis)
             except _TemplateError:
@@ -96,7 +108,21 @@ class HelmRenderer:
                 job = replace(job, revision=1)
                 return await self._template(job, folder, capabilities.kube_version, apis)
 
-    async def _template(self, job: HelmJob, folder: Path, kube_version: str, apis: frozenset[str]) -> Manifests:
+    async def _installation_flags(self, job: HelmJob, folder: Path) -> Sequence[str]:
+        """What lets the chart see ``job.installed`` and its revision. Raises RenderError."""
+        if not self._commands.has_engine:
+            if await asyncio.to_thread(_may_look_up, folder / "chart.tgz"):
+                msg = "the helm program cannot show the chart what is installed"
+                raise RenderError(msg)
+            return ()
+        file = folder / "installed.json"
+        with charts.disk(folder.parent):
+            file.write_text(json.dumps({"namespace": job.namespace, "objects": job.installed}))
+        return ("--installed", str(file), "--revision", str(job.revision))
+
+    async def _template(
+        self, job: HelmJob, folder: Path, kube_version: str, apis: frozenset[str], flags: Sequence[str] = ()
+    ) -> Manifests:
         """The rendered chart. Raises RenderError."""
         args = [
             "template",
@@ -108,6 +134,7 @@ class HelmRenderer:
             *("--api-versions", ",".join(sorted(apis))),
             "--include-crds",
             *(("--is-upgrade",) if job.revision > 1 else ()),
+            *flags,
         ]
         result = await self._commands.render(args, folder=folder, seconds=_RENDER_SECONDS, max_out=_MAX_RENDERING_BYTES)
         if result.timed_out:

@@ -41,7 +41,7 @@ from lockflight.api.coverage import Coverage
 from lockflight.api.deployer import ToolStatus
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
-from lockflight.api.removals import Removals
+from lockflight.api.removals import MAX_GENERATED, GeneratedKeys, Removals
 from lockflight.api.replacing import MAX_REPLACED, KeptField, KindAndName
 from lockflight.api.restored import Restorable
 from lockflight.api.routes import RouteStatus
@@ -201,6 +201,11 @@ class PlannedComponentStatus(Schema):
         False,
         description="true: the chart renders differently each time, so approvals are bound to chart, values, and the "
         "names of objects only.",
+    )
+    generated: Annotated[tuple[GeneratedKeys, ...], Field(max_length=MAX_GENERATED)] | None = Field(
+        None,
+        description="If unstable: the values of Secrets that the chart generates, which count as data. If this is "
+        "absent then, all its Secrets are kept in rollbacks and removals.",
     )
 
 

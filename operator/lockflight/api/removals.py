@@ -11,6 +11,8 @@ MAX_DELETE_DATA: Final = 256
 """Some charts have more than a hundred CRDs."""
 MAX_HARMLESS: Final = 64
 """How many removals that delete no data are listed."""
+MAX_GENERATED: Final = 64
+"""How many Secrets with generated values are named for a component, and how many keys for each."""
 MAX_NAME: Final = 384
 MAX_DETAIL: Final = 256
 
@@ -55,6 +57,15 @@ class Removal(Schema):
     def __str__(self) -> str:
         name = self.object.replace("/", " ", 1)
         return f"{name} ({self.detail})" if self.detail else name
+
+
+class GeneratedKeys(Schema):
+    """The keys of a Secret whose values its chart generates."""
+
+    object: Annotated[str, Field(max_length=MAX_NAME)] = Field(description="Kind and name, such as Secret/database.")
+    keys: Annotated[tuple[Annotated[str, Field(max_length=MAX_NAME)], ...], Field(max_length=MAX_GENERATED)] = Field(
+        description="Names of the keys."
+    )
 
 
 Removals = Annotated[tuple[Removal, ...], Field(max_length=MAX_DELETE_DATA + MAX_HARMLESS)]

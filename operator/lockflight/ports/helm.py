@@ -1,6 +1,6 @@
 """Helm: what it is asked to do, what it answers, and what it has recorded."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from enum import StrEnum
@@ -76,6 +76,11 @@ class HelmJob:
     """Whether existing objects of the chart's folder crds stay as they are. Older CRDs could make data unreadable."""
     by_tool: bool = False
     """Whether it is rendered for Argo CD or Flux. The hooks of Argo CD then count as those of Helm."""
+    installed: Sequence[Mapping[str, Any]] | None = None
+    """For a rendering: what ``lookup`` finds. The chart then also sees the number of ``revision``, instead of 1.
+
+    The helm program can do neither, and refuses a chart that calls ``lookup``.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +89,8 @@ class Rendered:
 
     objects: tuple[Mapping[str, Any], ...]
     hooks: tuple[Mapping[str, Any], ...] = ()
+    missed_secrets: tuple[tuple[str, str], ...] = ()
+    """Namespace and name of the Secrets that the chart has looked up, and ``HelmJob.installed`` lacks."""
 
 
 @dataclass(frozen=True, slots=True)

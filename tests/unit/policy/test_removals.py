@@ -199,8 +199,13 @@ def test_a_hook_that_exists_is_deleted_before_it_runs_again(hook: Json, *, delet
     assert _removals([hook], [hook], live=[]) == _removals([hook], []) == []
 
 
-def test_a_claim_that_becomes_a_hook_is_deleted() -> None:
-    assert _removals([CLAIM], [_hook(CLAIM, events="pre-install")]) == ["NotAllowed PersistentVolumeClaim uploads"]
+def test_a_claim_that_becomes_a_hook_stays_only_with_the_engine_and_if_the_hook_lasts() -> None:
+    idle, deleted = _hook(CLAIM, events="pre-install"), ["NotAllowed PersistentVolumeClaim uploads"]
+    assert _removals([CLAIM], [idle]) == []
+    assert _removals([CLAIM], [idle], has_engine=False) == deleted
+    assert _removals([CLAIM], [_hook(CLAIM, events="pre-install", policy="hook-succeeded")]) == deleted
+    assert _removals([CLAIM], [_hook(CLAIM, events="test")]) == deleted
+    assert _removals([CLAIM], [_hook(CLAIM)]) == [f"{deleted[0]} (a hook that Helm deletes)"]
 
 
 def test_a_custom_resource_holds_the_claims_that_it_owns() -> None:

@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.profiles import PodAdditions
+from lockflight.policy.live.facts import changed_by_others
 from lockflight.policy.live.manifest_comparison import possible_drift
 from lockflight.policy.plans.writers import Writers, keys_of_others, removed_fields
 from lockflight.policy.terms.digests import IgnoredFields
@@ -107,3 +108,26 @@ def test_a_ca_bundle_may_replace_a_placeholder(declared: str, *, is_drift: bool)
         return {"kind": "ValidatingWebhookConfiguration", "metadata": {"name": "check"}, "webhooks": webhooks}
 
     assert outcome(GUARDED, configuration(declared), configuration("Y2E=")) == (is_drift, False)
+
+
+def test_a_generated_key_that_was_left_behind_is_no_drift_until_somebody_writes_it() -> None:
+    listed = {"lockflight.dev/generated": "key"}
+    assert outcome(Writers(), secret(), written("helm", listed)) == ALLOWED
+    assert outcome(Writers(), secret(), written("kubectl-edit", listed)) == FOREIGN
+    for annotations in ({}, {**listed, KEYS: "key"}):
+        assert outcome(Writers(), secret(), written("helm", annotations))[0]
+
+
+@pytest.mark.parametrize(("manager", "found"), [("kubectl-set", True), ("helm", False), ("flagger", False)])
+def test_fields_of_a_pod_that_others_have_changed_are_found(manager: str, found: bool) -> None:
+    def workload(*variables: Object) -> Object:
+        return {"spec": {"replicas": 2, "template": {"spec": {"containers": [{"name": "app", "env": [*variables]}]}}}}
+
+    variables = {f'k:{{"name":"{name}"}}': {"f:value": {}} for name in ("NEW", "OLD")}
+    template = {"f:spec": {"f:containers": {'k:{"name":"app"}': {"f:env": variables}}}}
+    entry = {"manager": manager, "fieldsV1": {"f:spec": {"f:replicas": {}, "f:template": template}}}
+    live = workload({"name": "NEW", "value": "c"}, {"name": "OLD", "value": "b"})
+    changed = changed_by_others(
+        workload({"name": "OLD", "value": "a"}), {**live, "metadata": {"managedFields": [entry]}}
+    )
+    assert list(changed) == [("spec", "template", "spec", "containers", 0, "env", 1, "value")] * found

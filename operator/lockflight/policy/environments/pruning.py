@@ -18,6 +18,7 @@ from lockflight.policy.live.facts import APPLIED_BY_ANNOTATION, CONTAINERS, pod_
 from lockflight.policy.live.ownership import SPARED
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook
+from lockflight.policy.plans.removals import is_lasting_hook
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.tools.objects import annotation, at
 
@@ -56,6 +57,11 @@ def identity(obj: Manifest, target: str) -> Identity:
 def by_identity(objects: Iterable[Manifest], target: str) -> dict[Identity, Manifest]:
     """The objects that last from one revision to the next: no hooks, and none with a generated name."""
     return {identity(obj, target): obj for obj in objects if not is_hook(obj) and at(obj, "metadata", "name")}
+
+
+def lasting_hooks(objects: Iterable[Manifest], target: str) -> set[Identity]:
+    """The hooks that stay in the cluster. An object that becomes one of them is not dropped."""
+    return {identity(obj, target) for obj in objects if is_lasting_hook(obj)}
 
 
 def recent_revisions(history: TargetHistory, helm_release: str) -> list[Revision]:

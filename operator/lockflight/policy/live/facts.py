@@ -225,6 +225,16 @@ def written_at(live: Mapping[str, Any], path: Path = ()) -> str:
     return max(times, default="")
 
 
+def changed_by_others(desired: Mapping[str, Any], live: Mapping[str, Any]) -> Iterator[Path]:
+    """Fields of pod templates that the manifest has, and that another field manager has written since."""
+    pods = [path for path, _ in pod_specs(desired)]
+    for entry in _managed_entries(live) if pods else ():
+        is_controller = entry.get("manager") in (*_CONTROLLERS, *CANARY_CONTROLLERS) or entry.get("subresource")
+        if not is_controller and entry.get("manager") not in (HELM, deployer_of(live)):
+            paths = _changed(entry.get("fieldsV1") or {}, desired, live, ())
+            yield from (path for path in paths if any(path[: len(pod)] == pod for pod in pods))
+
+
 def manager_of(live: Mapping[str, Any], path: Path) -> str:
     """The field manager, other than the deployer, that last wrote the field; empty if there is none."""
     owners = [
@@ -309,6 +319,17 @@ def _added(fields: Mapping[str, Any], desired: Any, live: Any, path: Path) -> It
             yield (*path, child)
         elif children:
             yield from _added(children, in_manifest, live[child], (*path, child))
+
+
+def _changed(fields: Mapping[str, Any], desired: Any, live: Any, path: Path) -> Iterator[Path]:
+    for key, children in fields.items():
+        child = _place(key, live)
+        if child is None or (in_manifest := _in_manifest(key, desired)) is None:
+            continue
+        if children:
+            yield from _changed(children, in_manifest, live[child], (*path, child))
+        else:
+            yield (*path, child)
 
 
 def _place(key: str, live: Any) -> str | int | None:

@@ -65,6 +65,12 @@ def metadata_to_hand_over(helm_release: str) -> dict[str, Any]:
     return {"labels": {_MANAGED_BY: "Helm"}, "annotations": {_RELEASE_NAME: helm_release}}
 
 
+def metadata_to_adopt(namespace: str, helm_release: str) -> dict[str, Any]:
+    """What gives an object to a Helm release, even if none has had it."""
+    owner = {_RELEASE_NAME: helm_release, _RELEASE_NAMESPACE: namespace}
+    return {**metadata_to_hand_over(helm_release), "annotations": owner}
+
+
 def metadata_to_leave_behind() -> dict[str, Any]:
     """What keeps Helm from uninstalling an object. Its annotations still say whose it was."""
     return {"labels": {_MANAGED_BY: None}}

@@ -4,14 +4,14 @@ First the manifests are compared, which gives the objects to look at. Then the l
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
 from lockflight.api.common import Manifest
 from lockflight.api.promotion import Action
 from lockflight.api.removals import MAX_DELETE_DATA, MAX_DETAIL, MAX_HARMLESS, MAX_NAME, Effect, Removal
-from lockflight.policy.live.facts import autoscaled, ref_of
+from lockflight.policy.live.facts import autoscaled, is_test_hook, ref_of
 from lockflight.policy.live.ownership import SPARED
 from lockflight.policy.plans.approved_objects import Objects, identity_of
 from lockflight.policy.plans.data_objects import (
@@ -25,6 +25,7 @@ from lockflight.policy.plans.data_objects import (
 )
 from lockflight.policy.plans.definitions import is_definition
 from lockflight.policy.plans.difference import join_names
+from lockflight.policy.plans.generated import Generated, Keys, secrets_in, values_of
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.terms.plan import Ref
 
@@ -46,6 +47,8 @@ class InPlace:
     """Argo CD or Flux applied them, which never delete a CRD."""
     is_leftover: bool = False
     """The revision failed after the deployed one. The data that only it has stays, unless the release names it."""
+    generated: Keys | None = field(default_factory=dict)
+    """What its chart generates; None if that is not known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +57,7 @@ class ToApply:
 
     objects: Objects
     is_upgrade: bool
+    generated: Keys = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +68,8 @@ class LiveData:
     """Those of ``Transition.suspects`` that exist, and the StatefulSets that own one of ``claims``."""
     claims: Objects = ()
     """The metadata of all claims, if a custom resource is removed."""
+    lost: Keys = field(default_factory=dict)
+    """The generated values that a deployment replaces, or has no place for."""
 
 
 @dataclass(frozen=True)
@@ -98,6 +104,7 @@ class Transition:
             *(removal for obj, source in self._dropped if (removal := self._of_dropped(obj, source, live))),
             *(removal for hook in self._recreated_hooks if (removal := self._of_hook(hook, live))),
             *(removal for old, new in self._staying for removal in self._of_stateful_set(old, new, live)),
+            *self._of_generated_keys(live),
             *(self._of_rollback() if self.action is Action.DEPLOY else ()),
         ]
         return worst_first((*found, *(_removal(name, Effect.ALLOWED) for name in self.allowed)))
@@ -121,7 +128,14 @@ class Transition:
 
     @cached_property
     def _dropped(self) -> Sequence[tuple[Manifest, InPlace]]:
-        return [each for identity, each in self._before.items() if identity not in self._after]
+        """Only the engine lets an object stay that becomes a hook."""
+        hooks = (obj for part in self.planned for obj in part.objects if self.has_engine and is_lasting_hook(obj))
+        staying = {*self._after, *map(self._identity, hooks)}
+        return [each for identity, each in self._before.items() if identity not in staying]
+
+    @cached_property
+    def _generated(self) -> Generated:
+        return Generated.of(((source.objects, source.generated) for source in self.running), self.target)
 
     @cached_property
     def _staying(self) -> Sequence[tuple[Manifest, Manifest]]:
@@ -132,7 +146,7 @@ class Transition:
     @cached_property
     def _recreated_hooks(self) -> Sequence[Manifest]:
         """The hooks that may hold data, and that Helm deletes when they run. It never does that to a CRD."""
-        hooks = (obj for part in self.planned for obj in part.objects if _runs(obj, is_upgrade=part.is_upgrade))
+        hooks = (obj for part in self.planned for obj in part.objects if hook_runs(obj, is_upgrade=part.is_upgrade))
         return [
             hook
             for hook in hooks
@@ -173,10 +187,14 @@ class Transition:
         if current is None:
             return None
         data, is_named = self._data_in(obj, current, live), name in self.allowed
+        # Generated values that move to another Secret, or of which it is not known, stay without closing the gate.
+        is_spare_copy = False
+        if data is None and (generated := self._generated.keys(name)):
+            data, is_spare_copy = _describe_generated(generated), name not in live.lost
         asks_to_keep = (_asks_to_keep(obj), _asks_to_keep(current))
         # Helm reads the annotation from the live object in an upgrade, and from its record when it uninstalls.
         is_kept = all(asks_to_keep) if is_named else any(asks_to_keep) or (source.is_leftover and data is not None)
-        if is_kept or (source.by_tool and is_definition(obj) and not is_named):
+        if is_kept or (not is_named and (is_spare_copy or (source.by_tool and is_definition(obj)))):
             return None if data is None else _removal(name, Effect.KEPT, data)
         if data is not None:
             return self._deletion(name, data)
@@ -188,13 +206,21 @@ class Transition:
     def _of_hook(self, hook: Manifest, live: LiveData) -> Removal | None:
         current = self._live(hook, live)
         # What a hook deletes once it has succeeded is only there because an earlier run failed.
-        if current is None or (is_hook(current) and _AFTER in _delete_policies(current)):
+        if current is None or is_scratch(current):
             return None
         name, data = object_name(hook, self.target), self._data_in(hook, current, live)
         can_be_kept = self.has_engine and hook.get("kind") in KINDS_WITH_DATA and name not in self.allowed
         if data is None or (can_be_kept and _asks_to_keep(hook)):
             return None
         return self._deletion(name, f"a hook that Helm deletes{data and f'; {data}'}")
+
+    def _of_generated_keys(self, live: LiveData) -> Iterator[Removal]:
+        """Of the Secrets that stay in the release."""
+        for name, secret in secrets_in((obj for part in self.planned for obj in part.objects), self.target).items():
+            if name in live.lost:
+                yield self._deletion(name, f"it replaces or drops {_describe_generated(live.lost[name])}")
+            elif self.action is not Action.DEPLOY and (left := self._generated.keys(name) - values_of(secret).keys()):
+                yield _removal(name, Effect.KEPT, _describe_generated(left))
 
     def _of_stateful_set(self, old: Manifest, new: Manifest, live: LiveData) -> Iterator[Removal]:
         name, current = object_name(new, self.target), self._live(new, live)
@@ -215,10 +241,14 @@ class Transition:
     def _of_rollback(self) -> Iterator[Removal]:
         """What the release adds. Helm's record lacks the CRDs of a chart's folder crds, and all CRDs stay anyway."""
         deployed = {identity for identity, (_, source) in self._before.items() if not source.is_leftover}
+        generated = {name: keys for part in self.planned for name, keys in part.generated.items()}
         for identity, obj in self._after.items():
-            if identity in deployed or is_definition(obj):
+            keys = generated.get(identity[1], frozenset())
+            if new := keys.difference(values_of(self._before[identity][0]) if keys and identity in deployed else ()):
+                yield _removal(identity[1], Effect.KEPT_BY_ROLLBACK, _describe_generated(new))
+            elif identity in deployed or is_definition(obj):
                 continue
-            if obj.get("kind") in KINDS_WITH_DATA or claim_templates(obj):
+            elif obj.get("kind") in KINDS_WITH_DATA or claim_templates(obj):
                 yield _removal(identity[1], Effect.KEPT_BY_ROLLBACK, "its volumes" if claim_templates(obj) else "")
             elif self.running and not _asks_to_keep(obj):
                 yield _removal(identity[1], Effect.REMOVED_BY_ROLLBACK)
@@ -286,7 +316,22 @@ def _words(obj: Manifest, name: str) -> set[str]:
     return {word.strip().lower() for word in _annotation(obj, name).split(",")} - {""}
 
 
-def _runs(obj: Manifest, *, is_upgrade: bool) -> bool:
+def _describe_generated(keys: Iterable[str]) -> str:
+    return f"generated values: {join_names(sorted(keys), 5)}"
+
+
+def is_scratch(obj: Manifest) -> bool:
+    """Whether it is a hook that Helm deletes once it has succeeded."""
+    return is_hook(obj) and _AFTER in _delete_policies(obj)
+
+
+def is_lasting_hook(obj: Manifest) -> bool:
+    """Whether it is a hook that stays in the cluster, so that pods can use it like any other object."""
+    return is_hook(obj) and not is_test_hook(obj) and not is_scratch(obj)
+
+
+def hook_runs(obj: Manifest, *, is_upgrade: bool) -> bool:
+    """Whether an upgrade, or else an installation, runs the object as a hook."""
     action = "upgrade" if is_upgrade else "install"
     return bool(_words(obj, "helm.sh/hook") & {f"pre-{action}", f"post-{action}"})
 

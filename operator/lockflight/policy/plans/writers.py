@@ -20,6 +20,7 @@ from lockflight.policy.live.canary_objects import at
 from lockflight.policy.live.facts import DATA_FIELDS, Path, manager_of, scaled_by_hand
 from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, added
 from lockflight.policy.plans.data_objects import has_keys
+from lockflight.policy.plans.generated import keys_left_behind
 from lockflight.policy.terms.digests import IgnoredFields
 
 _RESOURCES: Final = {"Secret": "secrets", "ConfigMap": "configmaps"}
@@ -98,14 +99,15 @@ class Writers:
     def with_allowed(self, desired: Manifest, live: Manifest) -> Manifest:
         """The manifest with what is no drift, so that a comparison finds only the rest."""
         allowed = (path for path in _filled(desired, live) if self.origin(desired, live, path) is Origin.ALLOWED)
-        expected = _with_ca_bundles(with_keys(desired, live, allowed), live)
+        expected = _with_ca_bundles(with_keys(desired, live, (*allowed, *_left_behind(desired, live))), live)
         replicas = self.permitted_replicas(desired, live)
         return expected if replicas is None else {**expected, "spec": {**expected["spec"], "replicas": replicas}}
 
     def kept_keys(self, desired: Manifest, live: Manifest, ignored: IgnoredFields = NOTHING_IGNORED) -> list[Path]:
-        """The keys of others that a deployment leaves as they are."""
+        """The keys of others, and those of earlier revisions, that a deployment leaves as they are."""
         filled = _filled(desired, live)
-        return [p for p in filled if ignored.covers(p) or self.origin(desired, live, p) is not Origin.FOREIGN]
+        kept = [p for p in filled if ignored.covers(p) or self.origin(desired, live, p) is not Origin.FOREIGN]
+        return [*kept, *_left_behind(desired, live)]
 
 
 def rules_of(manifests: Iterable[Manifest]) -> tuple[Manifest, ...]:
@@ -158,6 +160,20 @@ def _filled(desired: Manifest, live: Manifest) -> list[Path]:
     ]
 
 
+def _left_behind(desired: Manifest, live: Manifest) -> list[Path]:
+    """The generated keys of a Secret that a rollback or a removal has kept, and that nobody has written since."""
+    keys = keys_left_behind(live).intersection(live.get("data") or ()) if desired.get("kind") == "Secret" else ()
+    untouched = (key for key in keys if ("data", key) not in keys_of_others(live))
+    declared = _declared(desired) if keys else {}
+    return [
+        ("data", key) for key in sorted(untouched) if not declared.get(key) and not _is_named_in_emergency(live, key)
+    ]
+
+
+def _is_named_in_emergency(live: Manifest, key: str) -> bool:
+    return key in (at(live, "metadata", "annotations", BREAK_GLASS_KEYS_ANNOTATION) or "").split(",")
+
+
 def _is_left_open(desired: Manifest, path: Path) -> bool:
     """Whether the manifest has the key without a value, or has no value at all."""
     declared = _declared(desired)
@@ -167,7 +183,7 @@ def _is_left_open(desired: Manifest, path: Path) -> bool:
 def _written_in_emergency(live: Manifest, key: str) -> bool:
     annotations = at(live, "metadata", "annotations") or {}
     if BREAK_GLASS_KEYS_ANNOTATION in annotations:
-        return key in annotations[BREAK_GLASS_KEYS_ANNOTATION].split(",")
+        return _is_named_in_emergency(live, key)
     # The policies of earlier versions only mark the object.
     return BREAK_GLASS_ANNOTATION in annotations
 

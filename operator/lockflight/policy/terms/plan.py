@@ -168,6 +168,8 @@ class PlannedComponent:
     """They follow from the manifests, so the plan's digest does not name them."""
     unfollowed_canaries: tuple[str, ...] = ()
     """``Canary/name`` of Flagger's Canaries for anything but a Deployment."""
+    generated: tuple[tuple[str, frozenset[str]], ...] = ()
+    """The Secrets with values that the chart generates, and their keys. The plan's digest does not name them."""
 
 
 @dataclass(frozen=True, slots=True)

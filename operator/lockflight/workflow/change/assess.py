@@ -70,6 +70,7 @@ from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
 from lockflight.workflow.gather.snapshot import changes_with_debts, orphaned_promotions, possible_rehearsals
 from lockflight.workflow.plans.added_fields import find_removed_fields
+from lockflight.workflow.plans.generated import find_fates
 from lockflight.workflow.plans.immutable import find_immutable_changes
 from lockflight.workflow.plans.kept_digest import with_kept_digest
 from lockflight.workflow.plans.planning import plan_for, planned_removal, rules_of, with_starting_commit_of
@@ -245,7 +246,9 @@ async def _assess_target(  # noqa: PLR0913
         deps, release, planned, running_revisions, fresh=False, rollback=is_rollback
     )
     action = Action.REMOVE if removes else Action.ROLLBACK if is_rollback else Action.DEPLOY
-    removals = await find_removals(deps, release, planned, running_revisions, action, fresh=False)
+    removals = await find_removals(
+        deps, release, planned, running_revisions, action, fresh=False, own_promotions=ignored_promotions
+    )
     if isinstance(removals, PlanProblem):
         difference, removals = difference if isinstance(difference, str) else removals.message, ()
     removals += await find_removed_fields(deps, environment, effective.spec, application, planned, running_revisions)
@@ -453,6 +456,9 @@ async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
     planned_objects = [obj for first, _ in rendered for obj in first]
     before += await live_definitions(deps, namespace, before, planned_objects, rollback=rollback)
 
+    is_random = any(each.unstable for each in planned.plan.components)
+    fates = await find_fates(deps, planned, assessment.revisions) if is_random else None
+
     def compared() -> Sequence[WholeChange]:
         # Helm rendered placeholders instead of secrets. Restore the values to compare them; they are masked afterwards.
         new = restore_secrets(planned_objects, planned.stand_ins)
@@ -468,7 +474,7 @@ async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
             lambda text: redact(text if readable_lines is None else _mask_unknown_lines(readable_lines, text), secrets),
             assessment.plan.namespace,
         )
-        return list(changes)
+        return list(changes if fates is None else fates.shown_in(changes))
 
     return await asyncio.to_thread(compared)
 

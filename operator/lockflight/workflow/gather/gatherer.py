@@ -511,7 +511,8 @@ async def _with_obstacles(
         deps, release, plan, revisions, fresh=fresh, rollback=_is_rollback(promotion)
     )
     tool_problem = await find_tool_problem(deps, snapshot, plan)
-    removals = await find_removals(deps, release, plan, revisions, promotion.spec.action, fresh=fresh)
+    action, uid = promotion.spec.action, promotion.metadata.uid
+    removals = await find_removals(deps, release, plan, revisions, action, fresh=fresh, own_promotions=(uid,))
     return replace(snapshot, immutable=immutable, tool_problem=tool_problem, removals=removals)
 
 

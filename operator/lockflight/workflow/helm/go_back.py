@@ -25,8 +25,9 @@ from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob
 from lockflight.workflow.gather.live_objects import promotions_revising
+from lockflight.workflow.helm.generated import renewed_values
 from lockflight.workflow.helm.replace import may_replace, recorded_objects, suspects_in_rollback
-from lockflight.workflow.helm.run import Run
+from lockflight.workflow.helm.run import PlannedRun, Run
 from lockflight.workflow.plans.one_way import find_kept_values
 
 Action = TypeVar("Action", bound=HelmJob | Rollback)
@@ -62,7 +63,9 @@ async def with_kept_fields(run: Run, helm_release: str, action: Action) -> Actio
     )
     if components != run.status.components:
         await run.save(run.status.with_fields(components=components))
-    return replace(action, options=replace(action.options, kept=tuple(kept[:MAX_REPLACED])))
+    # These are secret, and no field that returns, so the status does not have them.
+    renewed = await renewed_values(run, objects) if isinstance(run, PlannedRun) and isinstance(action, HelmJob) else ()
+    return replace(action, options=replace(action.options, kept=(*kept[:MAX_REPLACED], *renewed)))
 
 
 async def _retain_data(run: Run, objects: Objects) -> list[KeptValue]:

@@ -14,7 +14,7 @@ from lockflight.api.common import Manifest, format_duration
 from lockflight.api.deployer import DeployerType, Tool
 from lockflight.policy.environments.pruning import annotations_to_unspare, metadata_to_spare
 from lockflight.policy.live.facts import FIELD_MANAGERS
-from lockflight.policy.live.ownership import metadata_to_hand_over, owner_of
+from lockflight.policy.live.ownership import metadata_to_adopt, owner_of
 from lockflight.policy.terms.helm_history import running_revision
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.policy.tools.central import Delivery, misdirected, nothing_arrived, returns_from_failure
@@ -49,7 +49,7 @@ class Transfer:
     delayed: tuple[Ref, ...] = ()
     """Pods may still use them. One that cannot be changed anymore is left to the deployer."""
     taken: Mapping[Ref, str] = field(default_factory=dict)
-    """With the Helm release that has each of them."""
+    """With the Helm release that has each of them; none for what was a hook."""
     donors: tuple["Component", ...] = ()
     """The components whose tools would take them back."""
 
@@ -252,7 +252,7 @@ class Action:
         def take(ref: Ref, live: Manifest) -> Manifest | None:
             if owner_of(live, namespace_in(namespace)) != transfer.taken[ref]:
                 return None
-            metadata = metadata_to_hand_over(component.helm_release) if checks_owner else {}
+            metadata = metadata_to_adopt(namespace_in(namespace), component.helm_release) if checks_owner else {}
             annotations = {**metadata.get("annotations", {}), **annotations_to_unspare(live)}
             return {**metadata, "annotations": annotations} if annotations else None
 

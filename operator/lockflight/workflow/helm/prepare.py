@@ -1,4 +1,4 @@
-"""Before Helm applies: compare what it would apply with the plan, and take over fields that others added.
+"""Before Helm applies: compare what it would apply with the plan, and take over fields that others wrote.
 
 Helm's apply then removes those fields. A patch of our own would restart the pods twice.
 """
@@ -163,7 +163,7 @@ async def reclaim_fields(
     *,
     keeps_secrets: bool = False,
 ) -> None:
-    """Take over fields that are not in Helm's manifest, before Helm applies the next one.
+    """Take over the fields that others have added or changed, before Helm applies the next manifest.
 
     Fields in ``spec.drift.ignore`` and those of controllers and allowed writers keep their owners. With
     ``keeps_secrets``, so do all keys of Secrets, because no approver has seen them go. Raises PortError.
@@ -198,7 +198,7 @@ async def _reclaim_once(
     recorded = await deps.helm.recorded(namespace, last_revision.helm_release, last_revision.revision)
     writes = []
     objects = recorded.objects if recorded else ()
-    for obj, paths in await read_removed_fields(deps, namespace, spec, objects, revisions):
+    for obj, paths in await read_removed_fields(deps, namespace, spec, objects, revisions, with_changed=True):
         fields = assign_to_helm(obj, paths)
         if fields is not None and obj.get("kind") not in spared_kinds:
             writes.append(deps.target.own_fields(namespace, obj, fields))

@@ -13,11 +13,14 @@ from dataclasses import dataclass, replace
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import Manifest
 from lockflight.api.deployer import tool_in
+from lockflight.api.promotion import Action
 from lockflight.policy.environments.pruning import (
     Identity,
     annotations_to_unspare,
     by_identity,
+    identity,
     is_spared,
+    lasting_hooks,
     metadata_to_spare,
     recent_revisions,
     stands_in_the_way,
@@ -30,6 +33,8 @@ from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.ownership import is_owned_by, metadata_to_hand_over, metadata_to_leave_behind, owner_of
 from lockflight.policy.plans.data_objects import claim_templates, has_keys, holds_data, object_name
 from lockflight.policy.plans.definitions import DIGEST_LABEL, is_definition
+from lockflight.policy.plans.generated import Generated
+from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.plans.removals import LiveData, claims_of, is_custom
 from lockflight.policy.terms.plan import Ref, Revision
@@ -40,9 +45,11 @@ from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import PortError, RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult
 from lockflight.workflow.helm.deployers import stop_tools, uninstall
+from lockflight.workflow.helm.generated import leave_keys
 from lockflight.workflow.helm.live_metadata import edit_metadata
 from lockflight.workflow.helm.pin import ActionError, Component, Transfer
 from lockflight.workflow.helm.run import PlannedRun, Run, succeeded
+from lockflight.workflow.plans.generated import read_generated
 from lockflight.workflow.plans.removals import read_claims
 
 _Versions = Mapping[Identity, Sequence[Manifest]]
@@ -52,32 +59,37 @@ _Versions = Mapping[Identity, Sequence[Manifest]]
 async def plan_transfer(
     run: Run, helm_release: str, action: HelmJob | Rollback, returns_to: Iterable[Revision]
 ) -> Component | HelmResult:
-    """The component with the objects that it gives up and gets, or the failure. Nothing is changed yet.
+    """The component with the objects that it gives up and gets, or the failure. Only generated keys are marked yet.
 
     ``returns_to``: in a rollback, the revisions of all components.
     """
-    if isinstance(action, HelmJob):
-        objects = by_identity(action.approved.planned, run.namespace)
-    else:
-        objects = await _objects(run, action.revision)
+    applied = action.approved.planned if isinstance(action, HelmJob) else await _recorded(run, action.revision)
+    objects, hooks = by_identity(applied, run.namespace), lasting_hooks(applied, run.namespace)
     component = run.component(helm_release)
     taken = await _find_taken(run, component, objects, action)
     if isinstance(taken, HelmResult):
         return taken
-    dropped = {key: each for key, each in (await _versions(run, component.in_effect)).items() if key not in objects}
+    versions = await _versions(run, component.in_effect)
+    dropped = {key: each for key, each in versions.items() if key not in objects}
     by_component = await _wanted(run, returns_to) if dropped or taken else {}
     wanted = set[Identity]().union(*by_component.values())
     keys = {ref: key for key, obj in objects.items() if (ref := ref_of(obj, run.namespace)) in taken}
     # If two components have the same object, neither gives it up.
     taken = {r: owner for r, owner in taken.items() if owner == helm_release or keys[r] not in by_component[owner]}
+    generated = await read_generated(run.deps, run.namespace, component.in_effect)
     spared, delayed = [], []
     for key, (ref, live) in (await _read_live(run, dropped)).items():
         if owner_of(live, namespace_in(run.namespace)) != helm_release and key not in wanted:
             continue
-        if key in wanted or await _holds_data(run, dropped[key], live):
+        if key in wanted or key in hooks or await _holds_data(run, dropped[key], live, generated):
             spared.append(ref)
         elif not stands_in_the_way(live):
             delayed.append(ref)
+    before = (each[-1] for key, each in versions.items() if key in objects or key not in wanted)
+    if isinstance(action, HelmJob) and run.promotion.spec.action is Action.DEPLOY:
+        await leave_keys(run, Generated(known=generated.known), before, applied, action.options.may_delete)
+    else:
+        await leave_keys(run, generated, before, applied)
     donors = await donors_with_tools(run, helm_release, {keys[ref] for ref in taken})
     return replace(component, transfer=Transfer(tuple(spared), tuple(delayed), taken, donors))
 
@@ -97,7 +109,7 @@ async def _find_taken(
     owners = {ref: owner for ref, live in found.items() if (owner := owner_of(live, namespace))}
     has_other_owners = not set(owners.values()).issubset(own)
     installed, former = await _installed_and_former(run) if has_other_owners else ((), ())
-    taken = {}
+    taken = dict.fromkeys(await _former_hooks(run, {ref: found[ref] for ref in found.keys() - owners.keys()}), "")
     for ref, owner in owners.items():
         live = found[ref]
         if owner in own or owner in former:
@@ -109,6 +121,18 @@ async def _find_taken(
             )
             return HelmResult(HelmOutcome.FAILED, message, summary=message)
     return taken
+
+
+async def _former_hooks(run: Run, unowned: Mapping[Ref, Manifest]) -> list[Ref]:
+    """Those that a revision of the application has created as hooks, which Helm does not mark as its own.
+
+    A Job or a pod would be taken for done.
+    """
+    hooks = {ref: live for ref, live in unowned.items() if is_hook(live) and ref.kind not in ("Job", "Pod")}
+    own = own_helm_releases(run) if hooks else ()
+    recorded = [await _recorded(run, each) for each in run.revisions if each.helm_release in own]
+    known = {identity(obj, run.namespace) for objects in recorded for obj in objects if is_hook(obj)}
+    return sorted((ref for ref, live in hooks.items() if identity(live, run.namespace) in known), key=str)
 
 
 async def _new_objects(
@@ -229,7 +253,7 @@ async def find_leftovers(run: Run) -> list[str]:
     wanted = set(await _versions(run, filter(None, newest)))
     if isinstance(run, PlannedRun):
         wanted.update(*(await asyncio.to_thread(_planned, run)).values())
-    dropped = {key: each for key, each in account.versions.items() if key not in wanted}
+    dropped = {key: each for key, each in account.versions.items() if key not in wanted and key not in account.hooks}
     left = sorted(
         (not has_pods(live), str(ref))
         for ref, live in (await _read_live(run, dropped)).values()
@@ -246,7 +270,10 @@ async def uninstall_component(
         return failure
     name = component.helm_release
     try:
-        with_data = await _settle(run, await _read_account(run, name), may_delete, deletes=True)
+        account = await _read_account(run, name)
+        with_data = await _settle(run, account, may_delete, deletes=True)
+        left = (each[-1] for each in account.versions.values() if ref_of(each[-1], run.namespace) in with_data)
+        await leave_keys(run, account.generated, left, ())
     except RefusedError as error:
         return ActionError(run.shown(f"the API server refused a request: {error}")).result()
     if run.running.helm_release is not None and run.running.aborted.is_set():
@@ -267,7 +294,7 @@ async def objects_that_stay(run: Run, revision: Revision, refs: Collection[Ref])
     return {
         ref
         for key, (ref, live) in (await _read_live(run, asked)).items()
-        if key in account.holders or await _holds_data(run, asked[key], live)
+        if key in account.holders or await _holds_data(run, asked[key], live, account.generated)
     }
 
 
@@ -284,16 +311,23 @@ class _Account:
     """The Helm release that is about to be uninstalled, if any."""
     left_to_helm: Collection[Identity]
     """The objects of its newest revision, which are all that Helm looks at."""
+    hooks: Collection[Identity]
+    """Those that a component has as hooks now, and that stay."""
+    generated: Generated
 
 
 async def _read_account(run: Run, leaving: str = "") -> _Account:
     history = replace(run.target_history, revisions=await run.history())
     versions, holders, unsettled = defaultdict[Identity, list[Manifest]](list), dict[Identity, list[str]](), set()
+    hooks, revisions = set[Identity](), list[Revision]()
     for name in dict.fromkeys((*own_helm_releases(run), *filter(None, [leaving]))):
         in_effect = revisions_in_effect(history.revisions, name) if name != leaving else ()
         recent, held = set[Identity](), set[Identity]()
         for revision in dict.fromkeys((*recent_revisions(history, name), *in_effect)):
-            for key, obj in (await _objects(run, revision)).items():
+            revisions.append(revision)
+            objects = await _recorded(run, revision)
+            hooks.update(lasting_hooks(objects, run.namespace) if revision in in_effect else ())
+            for key, obj in by_identity(objects, run.namespace).items():
                 versions[key] += [] if obj in versions[key] else [obj]
                 (held if revision in in_effect else recent).add(key)
         for key in held:
@@ -301,7 +335,9 @@ async def _read_account(run: Run, leaving: str = "") -> _Account:
         if leaving in ("", name):
             unsettled |= recent - held
     newest = newest_revision(history.revisions, leaving)
-    return _Account(versions, holders, unsettled, leaving, set(await _objects(run, newest)) if newest else ())
+    left_to_helm = set(await _objects(run, newest)) if newest else ()
+    generated = await read_generated(run.deps, run.namespace, revisions)
+    return _Account(versions, holders, unsettled, leaving, left_to_helm, hooks, generated)
 
 
 async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, deletes: bool) -> dict[Ref, str]:
@@ -317,8 +353,8 @@ async def _settle(run: Run, account: _Account, may_delete: Collection[str], *, d
         if key in account.holders:
             if is_spared(live) or owner not in account.holders[key]:
                 held[ref] = account.holders[key]
-        elif deletes and (is_spared(live) or owner == account.leaving):
-            if name not in may_delete and await _holds_data(run, unsettled[key], live):
+        elif deletes and key not in account.hooks and (is_spared(live) or owner == account.leaving):
+            if name not in may_delete and await _holds_data(run, unsettled[key], live, account.generated):
                 kept[ref] = name
             elif key not in account.left_to_helm and (is_spared(live) or not is_kept(live)):
                 gone[key] = live
@@ -357,9 +393,9 @@ def own_helm_releases(run: Run) -> list[str]:
     return list(dict.fromkeys(names))
 
 
-async def _holds_data(run: Run, versions: Sequence[Manifest], live: Manifest) -> bool:
+async def _holds_data(run: Run, versions: Sequence[Manifest], live: Manifest, generated: Generated) -> bool:
     # A key that any of the revisions has is the chart's.
-    if all(holds_data(recorded, live) for recorded in versions):
+    if generated.keys(object_name(live, run.namespace)) or all(holds_data(recorded, live) for recorded in versions):
         return True
     if not is_custom(live) or ref_of(live, run.namespace).namespace:
         return False
@@ -367,9 +403,13 @@ async def _holds_data(run: Run, versions: Sequence[Manifest], live: Manifest) ->
     return bool(claims_of(live, LiveData(owners, claims)))
 
 
-async def _objects(run: Run, revision: Revision) -> dict[Identity, Manifest]:
+async def _recorded(run: Run, revision: Revision) -> Sequence[Manifest]:
     recorded = await run.deps.revision_cache.recorded(run.deps.helm, run.namespace, revision)
-    return by_identity(recorded.objects if recorded is not None else (), run.namespace)
+    return recorded.objects if recorded is not None else ()
+
+
+async def _objects(run: Run, revision: Revision) -> dict[Identity, Manifest]:
+    return by_identity(await _recorded(run, revision), run.namespace)
 
 
 async def _versions(run: Run, revisions: Iterable[Revision]) -> _Versions:

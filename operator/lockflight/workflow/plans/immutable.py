@@ -1,6 +1,7 @@
 """Find the objects of a plan that cannot be updated, by dry runs as the deployer."""
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Sequence
 from datetime import timedelta
 from typing import Final
@@ -11,15 +12,17 @@ from lockflight.api.common import Manifest
 from lockflight.api.release import Release
 from lockflight.api.replacing import MAX_FIELDS, MAX_REPLACED, ImmutableChange, Replacement
 from lockflight.policy.environments.pruning import Identity, by_identity
+from lockflight.policy.environments.revisions import revision_for_charts
 from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.live.manifest_comparison import as_helm_applies
-from lockflight.policy.plans.approved_objects import Objects, PackedApproval, identity_of
+from lockflight.policy.plans.approved_objects import Objects, PackedApproval
 from lockflight.policy.plans.immutable import (
     Candidate,
     allowed_replacements,
     candidates,
     expected_objects,
     immutable_change,
+    kind_and_name,
     revisions_in_place,
 )
 from lockflight.policy.plans.one_way import is_replaced_to_return
@@ -27,6 +30,7 @@ from lockflight.policy.plans.stand_ins import SecretsRepeatedError, StandIns, re
 from lockflight.policy.terms.plan import PlannedComponent, Revision
 from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import RefusedUpdate
+from lockflight.workflow.plans.generated import render_in_place
 from lockflight.workflow.plans.one_way import find_kept_values
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import ImmutableCheck, Planned
@@ -35,6 +39,7 @@ from lockflight.workflow.runtime.deps import Deps
 log = structlog.get_logger()
 _CACHE_FOR: Final = timedelta(seconds=30)
 """How long the answer of a dry run is used, because somebody may delete the object meanwhile."""
+_NUMBER: Final = re.compile(r"\d")
 _NO_OBSTACLE: Final = (Replacement.ALLOWED, Replacement.KEPT)
 
 
@@ -101,7 +106,8 @@ async def _check_component(  # noqa: PLR0913
     results = await asyncio.gather(
         *(_dry_run(deps, planned, component, suspect, allowed, rollback=rollback) for suspect in suspects)
     )
-    changes = tuple(change for change in results if change is not None)
+    revision = revision_for_charts(tuple(revisions), component.helm_release)
+    changes = await _without_renamed(deps, planned, component, revision, [each for each in results if each is not None])
     planned.immutable_checks[key] = ImmutableCheck(in_place, changes, now + _CACHE_FOR if suspects else None)
     return changes
 
@@ -126,12 +132,25 @@ def _candidates(
     objects = restore_secrets(upgrade.planned, stand_ins)
     running = tuple(obj for each in (*moved, *recorded[:1]) for obj in each)
     expected = expected_objects(objects, upgrade, running, target, checksums=not stand_ins)
-    found = candidates(expected, (*recorded, *moved), target)
-    if not found or approval.install == approval.upgrade:
-        return found
-    # A name that contains the number of the revision is a new one each time.
-    lasting = set(map(identity_of, approval.of(1).planned))
-    return tuple(candidate for candidate in found if identity_of(candidate.obj) in lasting)
+    return candidates(expected, (*recorded, *moved), target)
+
+
+async def _without_renamed(
+    deps: Deps, planned: Planned, component: PlannedComponent, revision: int, changes: Sequence[ImmutableChange]
+) -> tuple[ImmutableChange, ...]:
+    """Without the objects that have the number of the revision in their name: Helm creates others instead.
+
+    Plans have the number 1 even for an upgrade, so that their digests do not depend on what runs.
+    """
+    if not any(_NUMBER.search(change.object) for change in changes):
+        return tuple(changes)
+    try:
+        installed = await asyncio.to_thread(lambda: planned.approved[component.name].of(1).planned)
+        rendered = await render_in_place(deps, planned, component, revision, installed)
+    except PortError:
+        return tuple(changes)
+    names = set(map(kind_and_name, rendered.objects))
+    return tuple(change for change in changes if change.object in names or not _NUMBER.search(change.object))
 
 
 async def _dry_run(

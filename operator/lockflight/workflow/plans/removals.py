@@ -2,7 +2,8 @@
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
@@ -21,6 +22,7 @@ from lockflight.policy.plans.removals import InPlace, LiveData, ToApply, Transit
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem, Ref, Revision
 from lockflight.ports.errors import PortError, RefusedError
+from lockflight.workflow.plans.generated import find_fates, keys_of_revision
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck
 from lockflight.workflow.runtime.deps import Deps
 
@@ -28,16 +30,28 @@ _CACHE_FOR: Final = timedelta(seconds=30)
 """How long a result is used that depends on live objects."""
 
 
-async def find_removals(
-    deps: Deps, release: Release, planned: Planned, revisions: tuple[Revision, ...], action: Action, *, fresh: bool
+async def find_removals(  # noqa: PLR0913
+    deps: Deps,
+    release: Release,
+    planned: Planned,
+    revisions: tuple[Revision, ...],
+    action: Action,
+    *,
+    fresh: bool,
+    own_promotions: Collection[str] = (),
 ) -> tuple[Removal, ...] | PlanProblem:
-    """What the promotion and its rollback remove. Only a deployment has to wait if that cannot be found out."""
+    """What the promotion and its rollback remove. Only a deployment has to wait if that cannot be found out.
+
+    ``own_promotions``: the UIDs of those that carry it out. What one has just generated is no reason to stop halfway.
+    """
     if any(component.name not in planned.approved for component in planned.plan.components):
         # A rollback whose charts are gone.
         return ()
     in_place, now = _revisions_to_compare(deps, release, planned, revisions), deps.clock.now()
     last = planned.removal_checks.get(action)
-    if last is not None and last.revisions == in_place and (last.until is None or (not fresh and now < last.until)):
+    has_begun = any(each.promotion_uid in own_promotions for each in revisions)
+    is_recent = last is not None and last.until is not None and now < last.until and last.has_begun == has_begun
+    if last is not None and last.revisions == in_place and (last.until is None or (is_recent and not fresh)):
         return last.removals
     target = planned.plan.namespace
     try:
@@ -45,12 +59,15 @@ async def find_removals(
         to_apply = await asyncio.to_thread(_to_apply, planned, revisions)
         allowed = allowed_deletions(release, action)
         transition = Transition(target, action, running, to_apply, allowed, has_engine=not deps.options.helm_program)
-        removals = transition.removals(await _read_live(deps, transition))
+        fates = await find_fates(deps, planned, revisions) if action is Action.DEPLOY else None
+        lost = {} if fates is None or has_begun else fates.lost
+        removals = transition.removals(replace(await _read_live(deps, transition), lost=lost))
     except PortError as error:
         message = f"it is not known whether the release deletes data in {target}: {error}"
         return PlanProblem(reasons.CANNOT_EVALUATE, message) if action is Action.DEPLOY else ()
-    depends_on_live = transition.suspects or transition.drops_custom_resources
-    planned.removal_checks[action] = RemovalCheck(in_place, removals, now + _CACHE_FOR if depends_on_live else None)
+    depends_on_live = transition.suspects or transition.drops_custom_resources or fates is not None
+    until = now + _CACHE_FOR if depends_on_live else None
+    planned.removal_checks[action] = RemovalCheck(in_place, removals, until, has_begun)
     return removals
 
 
@@ -76,6 +93,7 @@ async def _read_records(deps: Deps, release: Release, target: str, in_place: Seq
             recorded.objects,
             by_tool=revision.tool is not None,
             is_leftover=revision.helm_release in upgraded and revision not in running,
+            generated=keys_of_revision(deps, revision),
         )
         for revision in in_place
         if (recorded := await deps.revision_cache.recorded(deps.helm, target, revision)) is not None
@@ -83,8 +101,8 @@ async def _read_records(deps: Deps, release: Release, target: str, in_place: Seq
 
 
 def _to_apply(planned: Planned, revisions: tuple[Revision, ...]) -> list[ToApply]:
-    numbers = {each.name: revision_for_charts(revisions, each.helm_release) for each in planned.plan.components}
-    return [ToApply(planned.approved[name].of(number).planned, number > 1) for name, number in numbers.items()]
+    numbers = ((each, revision_for_charts(revisions, each.helm_release)) for each in planned.plan.components)
+    return [ToApply(planned.approved[c.name].of(n).planned, n > 1, dict(c.generated)) for c, n in numbers]
 
 
 async def _read_live(deps: Deps, transition: Transition) -> LiveData:

@@ -19,6 +19,7 @@ from lockflight.policy.plans.approved_objects import PackedApproval, pack_approv
 from lockflight.policy.plans.argo_hooks import with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import ClusterScope
 from lockflight.policy.plans.footprint import data_uses
+from lockflight.policy.plans.generated import generated_keys, merged
 from lockflight.policy.plans.images import with_images
 from lockflight.policy.plans.plan import component_plan
 from lockflight.policy.plans.renderings import Renderings
@@ -99,6 +100,9 @@ def plan_part(  # noqa: PLR0913
     )
     if isinstance(component, PlanProblem):
         return PlannedPart(component)
+    if is_random:
+        generated = merged(generated_keys(*rendered.install, target), generated_keys(*rendered.upgrade, target))
+        component = replace(component, generated=tuple(sorted(generated.items())))
     try:
         install, upgrade = rendered.install[0], rendered.upgrade[0]
         comparable = footprint_of(part, component, real, public, restore_secrets(install, stand_ins), key, target)

@@ -7,7 +7,7 @@ from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.environment_rules import DriftMode
 from lockflight.policy.access.guard import is_guarded, writer_lines
 from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, drift_mode
-from lockflight.policy.live.facts import Path, assign_to_helm, is_temporary, ref_of
+from lockflight.policy.live.facts import Path, assign_to_helm, changed_by_others, is_temporary, ref_of
 from lockflight.policy.plans.writers import Writers, keys_of_others, removed_fields, rules_of
 from lockflight.policy.terms.digests import IgnoredFields
 from lockflight.policy.terms.plan import Revision
@@ -53,14 +53,24 @@ async def read_removed_fields(
     spec: EnvironmentSpec | None,
     manifests: Iterable[Manifest],
     revisions: Sequence[Revision],
+    *,
+    with_changed: bool = False,
 ) -> list[tuple[Manifest, tuple[Path, ...]]]:
-    """The live objects of a revision from which the next one removes fields of others, with those. Raises PortError."""
+    """The live objects of a revision from which the next one removes fields of others, with those. Raises PortError.
+
+    ``with_changed``: also the fields of the manifest that others have changed. The next one may not have them.
+    """
     objects = {ref_of(obj, namespace): obj for obj in manifests if not is_temporary(obj)}
     live = (await deps.target.live(namespace, tuple(objects), pods=False)).objects if objects else {}
     ignored, additions = ignored_in(spec), accepted_additions(spec, deps.options.additions)
     roles = await read_roles(deps, namespace, revisions, live.values())
     writers = writers_in(deps, namespace, spec, (*objects.values(), *roles))
-    found = ((obj, removed_fields(objects[ref], obj, ignored, additions, writers)) for ref, obj in live.items())
+
+    def fields(desired: Manifest, current: Manifest) -> tuple[Path, ...]:
+        changed = (path for path in changed_by_others(desired, current) if with_changed and not ignored.covers(path))
+        return tuple(dict.fromkeys((*removed_fields(desired, current, ignored, additions, writers), *changed)))
+
+    found = ((obj, fields(objects[ref], obj)) for ref, obj in live.items())
     # What nobody else owns, such as an addition by admission, cannot be taken away.
     owned = ((obj, tuple(path for path in paths if assign_to_helm(obj, [path]))) for obj, paths in found)
     return [(obj, paths) for obj, paths in owned if paths]

@@ -31,6 +31,7 @@ from lockflight.policy.environments.revisions import next_revision, rollback_rev
 from lockflight.policy.environments.waves import end_waves
 from lockflight.policy.gates import evaluate_all
 from lockflight.policy.gates.ticket import STOPPING_REASONS
+from lockflight.policy.plans.generated import generated_status
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.plan import Plan, PlanProblem
@@ -224,6 +225,7 @@ def plan_status(plan: Plan) -> PlanStatus:
                 images=c.images[:64],
                 values_from=c.values_from[:32],
                 unstable=c.unstable,
+                generated=generated_status(c),
             )
             for c in plan.components
         ),

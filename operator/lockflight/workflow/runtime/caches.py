@@ -16,7 +16,7 @@ from lockflight.memory import MIB
 from lockflight.memory.caches import Packed, SizedCache
 from lockflight.memory.large_work import make_room
 from lockflight.policy.plans import footprint
-from lockflight.policy.plans.approved_objects import ApprovedObjects, PackedApproval
+from lockflight.policy.plans.approved_objects import ApprovedObjects, Objects, PackedApproval
 from lockflight.policy.plans.images import PlannedImages
 from lockflight.policy.plans.renderings import Renderings
 from lockflight.policy.plans.stand_ins import NO_STAND_INS, StandIns
@@ -53,6 +53,8 @@ class RemovalCheck:
     removals: tuple[Removal, ...]
     until: datetime | None
     """None if the result does not depend on live objects."""
+    has_begun: bool = False
+    """Whether it was made for a promotion that has applied something."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +83,10 @@ class Planned:
     """By action: the last check, kept for as long as the plan."""
     field_checks: dict[str, RemovalCheck] = field(default_factory=dict, compare=False)
     """By digest of the drift: the last check for fields that others have added."""
+    rehearsals: dict[str, tuple[tuple[Objects, Objects], Sequence[Mapping[str, str]]]] = field(
+        default_factory=dict, compare=False
+    )
+    """By digest of what ``lookup`` found: the Secrets in two renderings, and those that the charts have missed."""
 
 
 def helm_job(  # noqa: PLR0913
