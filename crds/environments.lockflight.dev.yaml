@@ -2434,6 +2434,160 @@ spec:
                 - approvals
                 type: object
                 x-kubernetes-map-type: atomic
+              health:
+                description: Ready replicas and crashes in each target, as of its last check.
+                items:
+                  description: The health of one application in one cluster.
+                  properties:
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    crashes:
+                      description: The current series of crashes.
+                      properties:
+                        count:
+                          description: Number of crashes.
+                          format: int64
+                          type: integer
+                        endsAt:
+                          description: When the series is over, unless there is another crash.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        lasting:
+                          description: Whether one container keeps crashing.
+                          type: boolean
+                        since:
+                          description: The first crash. Estimated if several happened between two checks.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                      required:
+                      - since
+                      - count
+                      - lasting
+                      - endsAt
+                      type: object
+                    digest:
+                      description: Digest of the Release.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    incompleteSince:
+                      description: Since when replicas or workloads have been missing.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    interruptions:
+                      description: Earlier times in which it kept crashing, or was gone.
+                      items:
+                        description: Time that does not count as soak.
+                        properties:
+                          cause:
+                            description: Why time does not count as soak, worst first. After Unknown and Restarting, it
+                              counts if nothing was wrong.
+                            enum:
+                            - Gone
+                            - Crashing
+                            - Unknown
+                            - Restarting
+                            type: string
+                          since:
+                            description: When it began.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          until:
+                            description: When it ended. Absent while it lasts.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                        required:
+                        - cause
+                        - since
+                        type: object
+                      maxItems: 8
+                      type: array
+                    lastCrash:
+                      description: The latest crash since it was deployed.
+                      properties:
+                        at:
+                          description: When it ended.
+                          format: date-time
+                          pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                          type: string
+                        container:
+                          description: Name of the container.
+                          maxLength: 253
+                          type: string
+                        exitCode:
+                          description: Its exit code.
+                          format: int64
+                          type: integer
+                        pod:
+                          description: Name of the pod.
+                          maxLength: 253
+                          type: string
+                        reason:
+                          description: The kubelet's reason, such as OOMKilled.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - at
+                      - pod
+                      - container
+                      - exitCode
+                      type: object
+                    message:
+                      description: What is missing or not ready, or why it could not be read.
+                      maxLength: 512
+                      type: string
+                    namespace:
+                      description: Target namespace.
+                      maxLength: 253
+                      type: string
+                    promotionUID:
+                      description: UID of the Promotion that deployed it.
+                      maxLength: 64
+                      type: string
+                    readyReplicas:
+                      description: Ready replicas of all its workloads, without surplus ones.
+                      format: int64
+                      type: integer
+                    replicas:
+                      description: Desired replicas of all its workloads.
+                      format: int64
+                      type: integer
+                    restarts:
+                      description: Restarts of all containers in its current pods.
+                      format: int64
+                      type: integer
+                    since:
+                      description: Since when it has been in this state.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    state:
+                      description: 'The health of a target, worst first. Degraded: replicas have not been ready for five
+                        minutes.'
+                      enum:
+                      - Gone
+                      - Crashing
+                      - Degraded
+                      - Unknown
+                      - Healthy
+                      type: string
+                  required:
+                  - application
+                  - namespace
+                  - digest
+                  - promotionUID
+                  - state
+                  - since
+                  type: object
+                maxItems: 256
+                type: array
               howToApprove:
                 description: The command that approves this rule.
                 maxLength: 2048

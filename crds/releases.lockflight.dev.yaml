@@ -1147,6 +1147,37 @@ spec:
                         type: string
                       maxItems: 256
                       type: array
+                    interruptions:
+                      description: Times since its deployment that do not count as soak, because of the health of its
+                        pods.
+                      items:
+                        description: Time that does not count as soak.
+                        properties:
+                          cause:
+                            description: Why time does not count as soak, worst first. After Unknown and Restarting, it
+                              counts if nothing was wrong.
+                            enum:
+                            - Gone
+                            - Crashing
+                            - Unknown
+                            - Restarting
+                            type: string
+                          since:
+                            description: When it began.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          until:
+                            description: When it ended. Absent while it lasts.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                        required:
+                        - cause
+                        - since
+                        type: object
+                      maxItems: 8
+                      type: array
                     longestSoak:
                       description: Longest time that it was running and verified without interruption.
                       maxLength: 24

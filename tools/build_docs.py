@@ -40,6 +40,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/gitops.md",
         "docs/test-reports.md",
         "docs/verification.md",
+        "docs/health.md",
         "docs/metrics.md",
         "docs/try-metrics.md",
         "docs/canaries.md",

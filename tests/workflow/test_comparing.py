@@ -232,14 +232,16 @@ async def test_a_difference_in_both_conditions_is_recorded_once(fake: FakeWorld)
 
 
 @pytest.mark.parametrize("tier", ["Integration", "SystemTest"])
-async def test_environments_below_uat_are_not_compared_between_promotions(fake: FakeWorld, tier: str) -> None:
+async def test_below_uat_only_the_health_is_checked_between_promotions(fake: FakeWorld, tier: str) -> None:
     floor = {"exit": SMOKE} if tier == "SystemTest" else {}
     await fake.environment("here", {"tier": tier, "autoPromote": False, "promotesFrom": [], **floor})
     await fake.promote(await fake.release("1.0.0"), "here")
     await fake.settle()
+    await compare_targets(fake.process.deps)
+    fake.helm.mutate = _swap
     fake.cluster.requests.clear()
     await compare_targets(fake.process.deps)
-    assert fake.cluster.requests == []
+    assert [f"{verb} {kind}" for verb, kind, _, _ in fake.cluster.requests] == ["get Deployment", "list Pod"]
 
 
 RECORD = "unauthorized-uat-payments"

@@ -20,6 +20,11 @@ from tests.workflow.world import PRODUCTION, UAT, FakeWorld
 SIGNED = {"exit": {"signOffs": [{"role": "business", "count": 1}]}}
 DETECT = {"drift": {"mode": "Detect"}}
 WATCHED = {"tier": "Integration", "autoPromote": False, **DETECT}
+HEALTH_CHECK = ["get Deployment", "list Pod"]
+
+
+def requests(world: FakeWorld) -> Counter[str]:
+    return Counter(f"{verb} {kind}" for verb, kind, _, _ in world.cluster.requests)
 
 
 def scaled(to: int = 5) -> Callable[[Mapping[str, Any]], Mapping[str, Any]]:
@@ -99,9 +104,9 @@ async def test_drift_is_checked_once_per_interval_and_only_written_if_it_changed
     fake.cluster.requests.clear()
     for _ in range(4):
         await look(fake)
-    assert fake.cluster.requests == []
+    assert requests(fake) == Counter(4 * HEALTH_CHECK)
     await look(fake)
-    assert Counter(f"{verb} {kind}" for verb, kind, _, _ in fake.cluster.requests) == {"get Deployment": 1}
+    assert requests(fake) == Counter([*5 * HEALTH_CHECK, "get Deployment"])
 
 
 async def test_a_turn_that_comes_a_little_early_does_not_delay_the_check_by_a_minute(fake: FakeWorld) -> None:
@@ -124,10 +129,11 @@ async def test_an_ignored_field_is_no_drift(fake: FakeWorld) -> None:
 
 async def test_mode_off_checks_nothing(fake: FakeWorld) -> None:
     await running(fake, spec={"tier": "Integration", "autoPromote": False})
+    await look(fake)
     fake.helm.mutate = scaled()
     fake.cluster.requests.clear()
     await look(fake)
-    assert fake.cluster.requests == []
+    assert requests(fake) == Counter(HEALTH_CHECK)
 
 
 async def test_drift_blocks_the_next_release_until_it_is_undone(fake: FakeWorld) -> None:

@@ -2,6 +2,7 @@
 
 import asyncio
 from datetime import timedelta
+from itertools import repeat
 
 import pytest
 
@@ -13,10 +14,11 @@ from lockflight.workflow.live.compare import compare_targets
 from lockflight.workflow.promotion.canaries import POLL_INTERVAL
 from tests.canaries import at_step, rollout, template
 from tests.fakes.tools import FakeTools, merged, unpacked
+from tests.kubelets import Pod
 from tests.waiting import MAX_WAIT
 from tests.workflow.measured import ERRORS, RULE, WATCH, MeasuredWorld
 from tests.workflow.test_deployers import image
-from tests.workflow.world import PRODUCTION, UAT
+from tests.workflow.world import INTEGRATION, PRODUCTION, UAT
 
 VERIFIED = {"exit": {"verification": [{"name": "errors", "metrics": {**RULE, "count": 2}}]}}
 CANARY_DURATION = timedelta(seconds=9)
@@ -147,6 +149,17 @@ class DeployedWorld(MeasuredWorld):
 @pytest.fixture(params=["ArgoCD", "Flux", "canary", "ArgoCD canary", "Flux canary"])
 def world(request):
     return DeployedWorld(request.param.removesuffix("canary").strip(), "canary" in request.param)
+
+
+async def test_crashes_are_found_whoever_has_deployed_the_release(world):
+    await world.environment("integration", INTEGRATION)
+    await world.deploy("1.0.0")
+    (workload,) = world.cluster.lives("payments-integration")
+    pod = Pod(world.clock.now(), repeat(20), name=f"{workload.name}-5d8f-a")
+    await world.advance(minutes=5)
+    world.cluster.pods = [pod.at(world.clock.now())]
+    await compare_targets(world.process.deps)
+    assert [each["state"] for each in (await world.status("Environment", "integration"))["health"]] == ["Crashing"]
 
 
 async def test_a_release_is_measured_once_it_is_applied_and_a_bad_one_is_rolled_back(world):

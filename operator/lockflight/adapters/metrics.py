@@ -85,6 +85,11 @@ class PrometheusMetrics:
         self._gauge("freeze_window_active", "1 while the freeze is active.", "stack", "freeze")
         self._gauge("changed_outside", "1 while running objects differ from what was deployed.", *labels)
         self._gauge("drifted_fields", "Fields that differ from the last promotion.", *labels, "application")
+        target = (*labels, "application", "cluster")
+        self._gauge("target_health", "1 for the state of what runs, such as Crashing.", *target, "state")
+        self._gauge("target_ready_replicas", "Ready replicas of what runs.", *target)
+        self._gauge("target_replicas", "Desired replicas of what runs.", *target)
+        self._gauge("target_restarts", "Restarts of the containers in its current pods.", *target)
         self._gauge(
             "cluster_credentials_remaining_seconds", "Time until the credentials of a connection expire.", "cluster"
         )

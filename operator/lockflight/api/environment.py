@@ -54,6 +54,7 @@ from lockflight.api.environment_rules import (
     Trust,
 )
 from lockflight.api.governance import Governance, RuleStatus
+from lockflight.api.health import TargetHealth
 from lockflight.api.identities import Identities
 from lockflight.api.in_force import Versioned
 from lockflight.api.reviews import RepositoryUrl, Reviews
@@ -662,6 +663,9 @@ class EnvironmentStatus(RuleStatus):
     unreachable_clusters: Annotated[tuple[UnreachableCluster, ...], Field(max_length=64)] = Field(
         (), description="Its clusters that cannot be used now, for people who may not read the Cluster objects."
     )
+    health: Annotated[tuple[TargetHealth, ...], Field(max_length=256)] | None = Field(
+        None, description="Ready replicas and crashes in each target, as of its last check."
+    )
     drift: DriftRows = Field((), description="Targets that differ from their last promotion.")
     scaled: Annotated[tuple[ScaledWorkload, ...], Field(max_length=MAX_SCALED)] | None = Field(
         None, description="In UAT and Production: workloads that were scaled by hand, as the rules permit."
@@ -810,6 +814,11 @@ class Environment(Versioned):
     def describe_target(self: Self, row: TargetStatus | DriftStatus) -> str:
         """The application, and its cluster if the environment has several."""
         return f"{row.application} in {cluster_of(row.namespace)}" if self.clusters else row.application
+
+    def health_of(self: Self, target: TargetStatus) -> TargetHealth | None:
+        """The health of what runs in a target; None if it was not checked since it was deployed."""
+        place = target.promotion_uid, target.namespace
+        return next((row for row in self.status.health or () if (row.promotion_uid, row.namespace) == place), None)
 
     def drift_of(self: Self, application: str) -> DriftStatus | None:
         """The drift of ``application`` in the selected cluster, as last reported."""

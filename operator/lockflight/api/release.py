@@ -40,6 +40,7 @@ from lockflight.api.coverage import Contributions
 from lockflight.api.environment_rules import DataSet
 from lockflight.api.evidence import MOST_WORDS, Evidence, EvidenceWord
 from lockflight.api.failures import MAX_EARLIER_FAILURES, EvidenceFailure
+from lockflight.api.health import Interruptions
 from lockflight.api.removals import MAX_DELETE_DATA, DataObjectName
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KindAndName
 from lockflight.api.restored import Restorable
@@ -530,6 +531,9 @@ class Passage(Schema):
     )
     longest_soak: Duration = Field(
         "0s", description="Longest time that it was running and verified without interruption."
+    )
+    interruptions: Interruptions | None = Field(
+        None, description="Times since its deployment that do not count as soak, because of the health of its pods."
     )
     replaced_at: Time | None = Field(
         None, description="While it does not run: when a promotion last began to replace or remove it."

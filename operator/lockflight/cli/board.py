@@ -9,10 +9,12 @@ from typing import Any
 import click
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.health import HealthState
 from lockflight.api.kinds import AUDIT_RECORD, Living
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
@@ -25,6 +27,7 @@ from lockflight.cli.objects import list_all, note_missing_operator
 from lockflight.cli.options import root_option
 from lockflight.insight.views.board import Stack, archive_problems, by_name, stacks
 from lockflight.operations.reading import zone_of_stack
+from lockflight.policy.environments.health_text import describe_health
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.internal_errors import internal_error_of
 
@@ -188,6 +191,28 @@ def _note_signs(stack: Stack) -> None:
         output.note(f"({'; '.join(meanings)})")
 
 
+def _show_health(stack: Stack) -> None:
+    """The ready replicas in each environment, and each application that is not simply running."""
+    checked = stack.health()
+    totals = []
+    for environment in stack.environments:
+        known = [each for of, _, each in checked if of is environment and each.state is not HealthState.UNKNOWN]
+        if replicas := sum(each.replicas for each in known):
+            totals.append(f"{environment.metadata.name} {sum(each.ready_replicas for each in known)}/{replicas}")
+    if totals:
+        output.note(f"ready replicas: {', '.join(totals)}")
+    lines = [
+        f"{target.application} {target.version} in {environment.metadata.name}"
+        f"{f' ({cluster})' if (cluster := cluster_of(target.namespace)) else ''}: {describe_health(health)}"
+        for environment, target, health in checked
+        if health.state is not HealthState.HEALTHY or health.crashes is not None
+    ]
+    if lines:
+        click.echo()
+    for line in lines:
+        output.line(line)
+
+
 def _show_board(app: App, stack: Stack, root: str) -> None:
     names = [e.metadata.name for e in stack.environments]
     cells = stack.cells()
@@ -197,6 +222,7 @@ def _show_board(app: App, stack: Stack, root: str) -> None:
     ]
     output.show_table(output.table(["application", *names], rows))
     _note_signs(stack)
+    _show_health(stack)
     if not rows:
         output.note(f"no releases yet: create one with {create_release_command(stack.name)}")
     if setbacks := stack.setbacks():

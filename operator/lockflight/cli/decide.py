@@ -1,6 +1,7 @@
 """``approve``, ``reject``, ``withdraw``, ``rule``, ``sign-off``, and ``delegate``: decisions, and deputies for them."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import cache, partial
@@ -12,6 +13,7 @@ import yaml
 
 from lockflight.api.common import Reason
 from lockflight.api.delegation import Delegation, DelegationSpec
+from lockflight.api.environment import Environment
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import (
     BY_NAME,
@@ -26,9 +28,9 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.client import Manifest
-from lockflight.cli.commands import CliError, Command, Group
+from lockflight.cli.commands import CliError, Command, ForbiddenError, Group, NotFoundError
 from lockflight.cli.diff import read_change_diff, show_change_diff
-from lockflight.cli.objects import create, edit, first_problem, parse
+from lockflight.cli.objects import create, edit, first_problem, get, parse
 from lockflight.cli.options import (
     RoleType,
     behalf_option,
@@ -48,6 +50,7 @@ from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OF
 from lockflight.operations.reading import readable_release, zone_of_stack
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.changes.route_status import route_lines
+from lockflight.policy.environments.health_text import health_of_promotion
 
 F = TypeVar("F", bound=Callable[..., Any])
 Decision = Choice
@@ -419,6 +422,9 @@ def _show_promotion(app: App, promotion: Promotion) -> None:
     output.line(f"environment {promotion.spec.environment_ref.name}", 2)
     for text in route_lines(readable_release(app, promotion.spec.release_ref.name), promotion):
         output.line(text, 2)
+    with suppress(NotFoundError, ForbiddenError):
+        for text in health_of_promotion(promotion, get(app, Environment, promotion.spec.environment_ref.name)):
+            output.line(text, 2)
     for result in status.verification:
         output.line(f"verification {result.name}: {result.state}{' ' + result.message if result.message else ''}", 2)
     for entry in status.sign_offs:

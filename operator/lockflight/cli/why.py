@@ -1,6 +1,6 @@
 """``why``: what a promotion or release waits for."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -23,6 +23,7 @@ from lockflight.insight.views.tools import describe_tools
 from lockflight.operations.reading import read_displaced, read_fates, readable_objects, readable_release, zone_of_stack
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fates
+from lockflight.policy.environments.health_text import health_lines
 from lockflight.policy.terms.internal_errors import internal_error_of
 
 if TYPE_CHECKING:
@@ -112,6 +113,7 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
             click.echo()
         _explain(app, each, root, everything=everything)
     explained = {each.spec.environment_ref.name for each in shown}
+    _show_section("Health elsewhere", _health_elsewhere(app, release, explained))
     _show_section("Where it stops", (end.message for end in ends if end.environment not in explained))
     _show_displaced(app, release)
     _show_section("Internal errors", errors)
@@ -121,8 +123,19 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
 
 
 def _dump(app: App, promotion: Promotion, fates: Fates) -> dict[str, object]:
-    fate = fates.of_promotion(promotion)
-    return promotion_view.dump(promotion, _changes(app)) | ({"fate": fate.dump()} if fate is not None else {})
+    fate, environment = fates.of_promotion(promotion), _environment_of(app, promotion)
+    rows = environment.status.health or () if environment is not None else ()
+    health = [each.dump() for each in rows if each.promotion_uid == promotion.metadata.uid]
+    more = ({"fate": fate.dump()} if fate is not None else {}) | ({"health": health} if health else {})
+    return promotion_view.dump(promotion, _changes(app)) | more
+
+
+def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Iterator[str]:
+    with suppress(ForbiddenError):
+        for environment in list_all(app, Environment, app.namespace):
+            digests = {each.digest for each in environment.status.targets if each.release == release}
+            if digests and environment.metadata.name not in explained:
+                yield from health_lines(environment, digests.pop())
 
 
 def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":

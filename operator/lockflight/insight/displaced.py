@@ -5,7 +5,7 @@ The answer is for an application and not for one fix, because a second fix may h
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from lockflight.api.analysis import AnalysisState
 from lockflight.api.common import Tier, parse_duration
@@ -15,6 +15,7 @@ from lockflight.api.release import Passage, Release
 from lockflight.insight.views.board import ordered
 from lockflight.policy.changes.route_status import successor_of
 from lockflight.policy.environments.fates import Fates
+from lockflight.policy.environments.soak_time import soaked_time
 from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.versions import version_order
@@ -161,7 +162,6 @@ class _Place:
         if passage is None or not passage.signed:
             return False
         reached = {each.name for each in release.status.environments if each.verified_at}
-        current = self.now - passage.running_since if passage.running_since else timedelta(0)
-        soaked = max(current, parse_duration(passage.longest_soak))
+        soaked = soaked_time(passage, self.now)
         ahead = (each for each in self.following if each.name not in reached)
         return any(soaked < parse_duration(each.spec.soak or "0s") for each in ahead)

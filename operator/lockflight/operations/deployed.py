@@ -11,6 +11,7 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.common import find
 from lockflight.api.configuration import CHECK_CONFIGURATION_ANNOTATION, ConfigurationState, ConfigurationStatus
 from lockflight.api.environment import Environment
+from lockflight.api.health import HealthState
 from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
@@ -76,6 +77,9 @@ def why_deploy_again(
         drifts = [drift for drift in drifts if drift.since >= deployed_at]
     if drifts:
         return "the target has drifted"
+    checked = (each for each in environment.status.health or () if each.promotion_uid == promotion.metadata.uid)
+    if any(each.state is HealthState.GONE for each in checked):
+        return "its workloads are gone"
     passages = release.status.environments if release is not None and not is_watched(promotion) else ()
     # A watch period without a result does not make up for an earlier one that failed.
     is_unhealthy = any(each.unhealthy and each.promotion_uid == promotion.metadata.uid for each in passages)

@@ -2,12 +2,12 @@
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.analysis import AnalysisState
-from lockflight.api.common import RoleCount, Tier, duration_field, parse_duration
+from lockflight.api.common import RoleCount, Tier
 from lockflight.api.environment import Environment, EnvironmentSpec, Require
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Action, Phase, Promotion, SignOff
@@ -18,7 +18,8 @@ from lockflight.policy.approvals.evidence import evidence_failed_by, required_ev
 from lockflight.policy.approvals.required import is_among, is_certainly
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.related_applications import merge_neighbors
-from lockflight.policy.environments.targets import RunningPeriod, execution_order, running_periods
+from lockflight.policy.environments.soak_time import with_soak
+from lockflight.policy.environments.targets import execution_order, running_periods
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
@@ -346,7 +347,7 @@ def updated_passages(  # noqa: PLR0913
             row = _with_withdrawal(row, promotion, release, (needs or {}).get(name), persons)
             row = row and _with_watch(row, promotion)
         if row is not None:
-            result[name] = _with_soak(row, running_periods(row, release, into_environment))
+            result[name] = with_soak(row, running_periods(row, release, into_environment), environment)
     return tuple(row for _, row in sorted(result.items()))
 
 
@@ -445,12 +446,3 @@ def _with_watch(passage: Passage, promotion: Promotion) -> Passage:
         return passage.with_fields(unhealthy=watch.message[:1024])
     is_healthy = status.watch is None or status.watch.state is AnalysisState.PASSED
     return passage.with_fields(unhealthy=None) if is_healthy and passage.unhealthy is not None else passage
-
-
-def _with_soak(row: Passage, periods: Sequence[RunningPeriod]) -> Passage:
-    longest = max(
-        [parse_duration(row.longest_soak), *(s.length for s in periods if s.length is not None)], default=timedelta(0)
-    )
-    running = next((period.since for period in periods if period.until is None), None)
-    replaced_at = periods[-1].until if periods else row.replaced_at
-    return row.with_fields(running_since=running, replaced_at=replaced_at, longest_soak=duration_field(longest))

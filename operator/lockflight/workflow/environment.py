@@ -38,6 +38,7 @@ from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems, upstream_environments
+from lockflight.policy.environments.health_text import TROUBLE
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
 from lockflight.policy.environments.waves import removed_targets
@@ -141,7 +142,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     known = {row.application for row in rows}
     unknown_targets = tuple(each for each in environment.status.unknown_targets or () if each.application not in known)
     running = [
-        *dict.fromkeys(row.release for row in rows),
+        *dict.fromkeys(_describe_running(environment, row) for row in rows),
         *(f"{each.application}: unknown" for each in unknown_targets),
     ]
     ready = condition(
@@ -174,6 +175,7 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "inputs": entry_requirements(effective),
                 "outputs": exit_requirements(effective),
                 "targets": rows,
+                "health": tuple(each for each in environment.status.health or () if each.application in known) or None,
                 "unreachable_clusters": unreachable_clusters(deps, environment, effective.spec.deployer),
                 "configuration": configuration,
                 "running": listed(running) or None,
@@ -189,6 +191,11 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     written = await write_status(deps, environment, status, guarded=True)
     times = (next_configuration_check(deps, written, effective), next_metrics_check(deps, queries))
     return min(filter(None, times), default=None)
+
+
+def _describe_running(environment: Environment, target: TargetStatus) -> str:
+    health = environment.health_of(target)
+    return f"{target.release} ({health.state})" if health is not None and health.state in TROUBLE else target.release
 
 
 async def _publish_identities(deps: Deps, environment: Environment) -> Environment:

@@ -10,12 +10,14 @@ from typing import Final
 import structlog
 
 from lockflight.api import reasons
+from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezePhase, FreezeWindow
+from lockflight.api.health import HealthState
 from lockflight.api.promotion import Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.emergency import overdue_debts
@@ -59,6 +61,7 @@ class Figures:
         deps.metrics.gauges("drifted_fields", self._drifted())
         deps.metrics.gauges("change_system_connected", self._change_systems())
         self._set_credentials(now)
+        self._set_health()
         pending, oldest, overdue = Rows(), Rows(), Rows()
         for stack in sorted(stacks(deps)):
             await asyncio.sleep(0)
@@ -121,6 +124,21 @@ class Figures:
                     lifetimes.append(((expires - issued).total_seconds(), labels))
         self.deps.metrics.gauges("cluster_credentials_remaining_seconds", remaining)
         self.deps.metrics.gauges("cluster_credentials_lifetime_seconds", lifetimes)
+
+    def _set_health(self) -> None:
+        states, ready, desired, restarts = Rows(), Rows(), Rows(), Rows()
+        for environment, place in self._environments():
+            for health in filter(None, map(environment.health_of, environment.status.targets)):
+                labels = {**place, "application": health.application, "cluster": cluster_of(health.namespace)}
+                states.append((1, {**labels, "state": health.state.value}))
+                if health.state is not HealthState.UNKNOWN:
+                    ready.append((health.ready_replicas, labels))
+                    desired.append((health.replicas, labels))
+                    restarts.append((health.restarts, labels))
+        self.deps.metrics.gauges("target_health", states)
+        self.deps.metrics.gauges("target_ready_replicas", ready)
+        self.deps.metrics.gauges("target_replicas", desired)
+        self.deps.metrics.gauges("target_restarts", restarts)
 
     def _change_systems(self) -> Rows:
         """From the condition Connected, because a connector that does not run has no metrics of its own."""

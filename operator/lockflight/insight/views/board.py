@@ -11,12 +11,14 @@ from lockflight.api.analysis import AnalysisState
 from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, TargetStatus, UnknownTarget
 from lockflight.api.environment_rules import DriftStatus
+from lockflight.api.health import HealthState, TargetHealth
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.insight.views.drift import drift_in
 from lockflight.insight.views.headline import describe_not_yet
 from lockflight.insight.views.unpromoted import Unpromoted, find_unpromoted
 from lockflight.policy.environments.fates import Fate, Fates, State
+from lockflight.policy.environments.health_text import brief_health
 from lockflight.policy.environments.running import describe_components
 from lockflight.policy.environments.targets import PARTLY_REMOVED
 from lockflight.policy.environments.waves import is_in_all_clusters
@@ -81,11 +83,17 @@ class Cell:
     setback: Fate | None = None
     """The release that was rolled back or removed there, until another deployment comes."""
     unpromoted: tuple[Unpromoted, ...] = ()
+    unhealthy: tuple[TargetHealth, ...] = ()
+    """The clusters in which what runs is not known to be healthy."""
 
     @property
     def text(self) -> str:
         """The cell in one line."""
         texts = [part.text for part in self.parts] or ["-"]
+        texts[1:1] = (
+            f"({cluster_of(each.namespace) + ': ' if self.targets[1:] else ''}{brief_health(each)})"
+            for each in self.unhealthy
+        )
         if self.setback is not None:
             verb = "removed" if self.setback.state is State.REMOVED else "rolled back"
             where = f" in {', '.join(self.setback.clusters)}" if self.setback.clusters else ""
@@ -138,6 +146,10 @@ class Stack:
             key: _cell(runs.get(key, ()), moving.get(key, ()), turned_away.get(key, ()), drifted=key in drifted)
             for key in {**runs, **moving, **turned_away, **unknown}
         }
+        for environment, _, health in self.health():
+            if health.state is not HealthState.HEALTHY:
+                cell = cells[key := (health.application, environment.metadata.name)]
+                cells[key] = replace(cell, unhealthy=(*cell.unhealthy, health))
         for key, each in unknown.items():
             cells[key] = replace(cells[key], parts=(Part(describe_unknown(each)), *cells[key].parts))
         for key, fate in self.setbacks().items():
@@ -147,6 +159,11 @@ class Stack:
             cell = cells.get(key := (waiting.application, waiting.environment)) or Cell(None, ())
             cells[key] = replace(cell, unpromoted=(*cell.unpromoted, waiting))
         return cells
+
+    def health(self) -> list[tuple[Environment, TargetStatus, TargetHealth]]:
+        """The targets whose health has been checked."""
+        targets = ((e, target) for e in self.environments for target in e.status.targets)
+        return [(e, target, health) for e, target in targets if (health := e.health_of(target)) is not None]
 
     def setbacks(self) -> Mapping[tuple[str, str], Fate]:
         """By application and environment: what was rolled back or removed, unless another deployment has come."""
@@ -169,6 +186,7 @@ class Stack:
                     **({"clusters": list(e.clusters)} if e.clusters else {}),
                     "targets": [t.dump() for t in e.status.targets],
                     **({"unknownTargets": [t.dump() for t in lost]} if (lost := e.status.unknown_targets) else {}),
+                    **({"health": health} if (health := [h.dump() for of, _, h in self.health() if of is e]) else {}),
                     **({"drift": [row.dump() for row in rows]} if (rows := _drift_of_targets(e)) else {}),
                 }
                 for e in self.environments

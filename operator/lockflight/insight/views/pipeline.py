@@ -14,12 +14,14 @@ from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.freezewindow import FreezeWindow
+from lockflight.api.health import HealthState
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.insight.views.board import Cell, PromotionOverview, Stack, describe_unknown
 from lockflight.insight.views.headline import BY_REASON, Headline, Tone, day_or_time, fate_headline, headline
 from lockflight.policy.calendar.windows import Target, freeze_selects
 from lockflight.policy.environments.effective import upstream_environments
 from lockflight.policy.environments.fates import State
+from lockflight.policy.environments.health_text import brief_health, describe_health
 from lockflight.policy.environments.waves import current_cluster
 
 _URGENCY: Final = {tone: rank for rank, tone in enumerate(Tone)}
@@ -84,7 +86,12 @@ class Place:
         is_lost = any(
             each.name == cluster_of(target.namespace) for each in self.environment.status.unreachable_clusters
         )
-        return Headline("Unreachable", Tone.UNREACHABLE) if is_lost else _verification(target)
+        return Headline("Unreachable", Tone.UNREACHABLE) if is_lost else _state(self.environment, target)
+
+    def replicas_of(self, target: TargetStatus) -> str:
+        """The ready replicas and the crashes in one cluster; empty before the first check."""
+        health = self.environment.health_of(target)
+        return describe_health(health) if health is not None else ""
 
     @property
     def by_cluster(self) -> list[tuple[str, TargetStatus | None]]:
@@ -98,6 +105,21 @@ class Place:
         if all(note.is_settled for note in self.notes):
             return 2
         return 0 if self.notes[0].headline.tone in _TROUBLE else 1
+
+
+def _state(environment: Environment, target: TargetStatus) -> Headline:
+    """What a failure has left, else what is wrong with its pods, else whether it is verified."""
+    verification = _verification(target)
+    return verification if verification.tone is Tone.BAD else next(_trouble(environment, target), verification)
+
+
+def _trouble(environment: Environment, target: TargetStatus) -> Iterator[Headline]:
+    health = environment.health_of(target)
+    is_lost = any(each.name == cluster_of(target.namespace) for each in environment.status.unreachable_clusters)
+    if health is not None and health.state is not HealthState.HEALTHY and not is_lost:
+        yield Headline(
+            brief_health(health).capitalize(), Tone.QUIET if health.state is HealthState.UNKNOWN else Tone.BAD
+        )
 
 
 def _verification(target: TargetStatus) -> Headline:
@@ -170,6 +192,7 @@ class Pipeline:
                 yield Note(Headline(f"What runs is {describe_unknown(unknown)}", Tone.PEOPLE))
         states = (_verification(target) for target in cell.targets if target.promotion_uid not in explained)
         yield from map(Note, dict.fromkeys(state for state in states if state.tone is not Tone.GOOD))
+        yield from map(Note, dict.fromkeys(each for target in cell.targets for each in _trouble(environment, target)))
         if cell.drifted:
             yield Note(Headline("Drift: changed by hand", Tone.DRIFT))
         for ended in (*(() if cell.setback else self.stack.rollbacks), *self.stack.watched):

@@ -24,6 +24,7 @@ from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.approvals.failures import describe_replacement, replaced_results
 from lockflight.policy.changes.removals import describe_removals
 from lockflight.policy.environments.fates import Fate
+from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
@@ -112,6 +113,7 @@ _BY_REASON = {
     "platform team chooses Helm in spec.deployer of {environment}",
     reasons.NEVER_VERIFIED_IN_ENVIRONMENT: "choose a release that ran here: lockflight -n {stack} board",
     reasons.NOT_RUNNING_UPSTREAM: "promote it upstream again, and keep it running there",
+    reasons.CRASHING_UPSTREAM: f"find the cause: lockflight -n {{stack}} board; remove it, or {_ANOTHER_VERSION}",
     reasons.FREEZE_INVALID: "its owner corrects it, or lifts it: {lift}",
     reasons.OVERTAKEN: _AGAIN,
     reasons.UNHEALTHY: f"find the cause, then {_ANOTHER_VERSION}",
@@ -422,6 +424,7 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
         yield succeeded.message if instead is None else f"when it ended: {succeeded.message}"
     if status.watch is not None:
         yield f"watch period {status.watch.state.value}: {describe_watch(status.watch)}"
+    yield from health_of_promotion(promotion, environment)
     yield from notes(promotion)
 
 

@@ -14,6 +14,7 @@ from lockflight.policy.calendar.meetings import Meeting, latest_to_raise, meetin
 from lockflight.policy.calendar.times import add_business_days, instant_at, load_time_zone
 from lockflight.policy.calendar.trains import business_days
 from lockflight.policy.changes.asked import is_too_early
+from lockflight.policy.environments.soak_time import soaked_time
 from lockflight.policy.forecast.assumptions import NEW_CHANGE
 from lockflight.policy.forecast.outlook import Stack
 from lockflight.policy.forecast.path import PathStage, ReleasePath, after_deployment
@@ -128,11 +129,11 @@ class TrainTasks:
         for stage in upcoming:
             latest -= stage.duration.duration if stage.duration else timedelta()
         soak = parse_duration(self.gates.effective_environments[path.stages[-1].environment].spec.soak or "0s")
-        running_since = [row.running_since for row in self.release.status.environments if row.running_since is not None]
+        soaked = [
+            soaked_time(row, path.now) for row in self.release.status.environments if row.running_since is not None
+        ]
         # A release that has to be deployed upstream first has not begun to run there.
-        return latest - (
-            soak if upcoming or not running_since else max(timedelta(), soak - (path.now - max(running_since)))
-        )
+        return latest - (soak if upcoming or not soaked else max(timedelta(), soak - min(soaked)))
 
     def _latest_to_raise(self, start: datetime, before: Sequence[Meeting]) -> datetime:
         """When the change has to be raised for the lead time, and for the last meeting of the board."""

@@ -6,6 +6,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.api.routes import Replacement, RouteKind
+from lockflight.policy.environments.health_text import health_warnings
 from lockflight.policy.terms.versions import version_order
 
 
@@ -53,10 +54,14 @@ def describe_route(
 
 
 def route_warnings(release: Release | None, promotion: Promotion | None = None) -> tuple[str, ...]:
-    """Why tests of the release say less about production than usual. Each names its environment."""
+    """Where the release crashes, and why its tests say less about production than usual. Each names its environment."""
     route = promotion.status.route if promotion is not None else None
     passages = release.status.environments if release is not None else ()
-    lists = [route.warnings if route is not None else None, *(each.warnings for each in passages)]
+    lists = [
+        *map(health_warnings, passages),
+        route.warnings if route is not None else None,
+        *(each.warnings for each in passages),
+    ]
     return tuple(dict.fromkeys(warning for warnings in lists for warning in warnings or ()))
 
 

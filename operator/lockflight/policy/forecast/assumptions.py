@@ -28,6 +28,7 @@ from lockflight.policy.changes.automatic import draft_rollback_plan
 from lockflight.policy.changes.expected_route import NEW_CHANGE as NEW_CHANGE
 from lockflight.policy.changes.expected_route import SOMEBODY, expected_change
 from lockflight.policy.changes.override import freezes_for_promotion, promotion_target
+from lockflight.policy.environments.soak_time import current_interruption, resumed
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.digests import canonical_digest, change_digest
 from lockflight.policy.terms.gate_traits import for_each_gate
@@ -90,17 +91,18 @@ def _passes_upstream(s: Snapshot, verdict: Verdict, at: datetime, now: datetime)
 
 
 def _runs_upstream_again(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot | None:
-    """Soak: the release runs upstream again from ``at`` on, and its metrics are healthy."""
-    release = s.release
-    if verdict.reason == reasons.SOAK_NOT_MEASURED:
-        return replace(s, assumes_healthy_soak=True)
-    if release is None or verdict.reason != reasons.NOT_RUNNING_UPSTREAM:
+    """Soak: the release runs upstream again from ``at`` on, and its pods and metrics are healthy."""
+    release, is_unmeasured = s.release, verdict.reason == reasons.SOAK_NOT_MEASURED
+    needs_people = verdict.reason in (reasons.NOT_RUNNING_UPSTREAM, reasons.CRASHING_UPSTREAM)
+    if release is None or not (is_unmeasured or needs_people):
         return None
-    for name in s.upstream:
-        row = find_passage(s, name)
-        if row is not None and row.running_since is None:
+    for row in filter(None, (find_passage(s, name) for name in s.upstream)):
+        interruption = current_interruption(row)
+        if interruption is not None and (needs_people or not interruption.cause.is_certain):
+            release = with_passage(release, resumed(row, at))
+        elif needs_people and row.running_since is None:
             release = with_passage(release, row.with_fields(running_since=at))
-    return replace(s, release=release)
+    return replace(s, release=release, assumes_healthy_soak=s.assumes_healthy_soak or is_unmeasured)
 
 
 def _passes_watch(s: Snapshot, verdict: Verdict, at: datetime, now: datetime) -> Snapshot | None:

@@ -325,8 +325,10 @@ def _running_stage(  # noqa: PLR0913
     waits = (WaitingFor(who=_people_to_finish(s, status), what=status.waits_for or f"{name} to be passed"),)
     stage = PathStage(name, tier, started_at, started_at, end, takes, promotion=promotion, people=waits)
     row = find_passage(s, name)
-    running_since = row.running_since if row is not None else None
-    return stage, with_passage(release, _passage(s, name, end).with_fields(running_since=running_since or end))
+    passage = _passage(s, name, end)
+    if row is not None and row.running_since is not None:
+        passage = passage.with_fields(running_since=row.running_since, interruptions=row.interruptions)
+    return stage, with_passage(release, passage)
 
 
 def _people_to_finish(s: Snapshot, status: PromotionStatus) -> str:

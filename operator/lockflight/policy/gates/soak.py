@@ -1,23 +1,39 @@
 """Gate Soak: the release has run upstream, verified and without interruption, for at least spec.soak.
 
-With spec.soakMetrics, it was healthy for that long, too.
+Time in which it kept crashing does not count. With spec.soakMetrics, it was healthy for that long, too.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import chain
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.analysis import Analysis, AnalysisState
 from lockflight.api.common import format_duration, parse_duration
+from lockflight.api.health import InterruptionCause
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Passage
 from lockflight.policy.analysis.measuring import describe_analysis, expected_end, time_to_measure, why_blind
 from lockflight.policy.analysis.soak import deciding_analyses, result_of, soak_checks
+from lockflight.policy.environments.soak_time import current_interruption, soak_ends_at, soaked_time
 from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.upstream import passed_environments, upstream_path
+
+_INTERRUPTED: Final = {
+    InterruptionCause.GONE: (reasons.NOT_RUNNING_UPSTREAM, "is gone from there: promote it there again"),
+    InterruptionCause.CRASHING: (reasons.CRASHING_UPSTREAM, "keeps crashing there, and that time does not count"),
+    InterruptionCause.UNKNOWN: (
+        reasons.SOAK_NOT_MEASURED,
+        "its health there is unknown: the time counts when its pods can be read again",
+    ),
+    InterruptionCause.RESTARTING: (
+        reasons.SOAK_NOT_MEASURED,
+        "a container there has crashed repeatedly: the time counts if it keeps running now",
+    ),
+}
 
 
 @needs_release_and_environment
@@ -46,7 +62,9 @@ def _waiting_for_any(closed: Sequence[Verdict]) -> Verdict:
         return waiting(reasons.SOAK_NOT_MEASURED, message)
     ends = [verdict.retry_at for verdict in closed if verdict.retry_at is not None]
     if not ends:
-        return waiting(reasons.NOT_RUNNING_UPSTREAM, message)
+        return waiting(
+            reasons.CRASHING_UPSTREAM if reasons.CRASHING_UPSTREAM in found else reasons.NOT_RUNNING_UPSTREAM, message
+        )
     return waiting(reasons.SOAKING, message, min(ends))
 
 
@@ -55,6 +73,8 @@ def _waiting_for_all(closed: Sequence[Verdict]) -> Verdict:
     message, found = "; ".join(verdict.message for verdict in closed), {verdict.reason for verdict in closed}
     if reasons.UNHEALTHY_UPSTREAM in found:
         return waiting(reasons.UNHEALTHY_UPSTREAM, message)
+    if reasons.CRASHING_UPSTREAM in found:
+        return waiting(reasons.CRASHING_UPSTREAM, message)
     if reasons.SOAK_NOT_MEASURED in found and reasons.NOT_RUNNING_UPSTREAM not in found:
         return waiting(reasons.SOAK_NOT_MEASURED, message)
     ends = [verdict.retry_at for verdict in closed if verdict.retry_at is not None]
@@ -83,6 +103,8 @@ def _soaked_and_healthy(
     if not unfinished:
         return passed(f"{soaked.message}, with healthy metrics") if soaked.open else soaked
     since, too_short = passage.running_since, f"has not been healthy for {format_duration(required)} in {name}"
+    if since is not None and not soaked.open and soaked.retry_at is None:
+        return soaked
     if since is None:
         return waiting(reasons.NOT_RUNNING_UPSTREAM, f"{too_short}, and no longer runs there: promote it there again")
     current = [each for each in chain(*unfinished.values()) if each.started_at >= since]
@@ -130,9 +152,7 @@ def _soaked(name: str, rows: Mapping[str, Passage], required: timedelta, now: da
     row = rows.get(name)
     if row is None:
         return waiting(reasons.NOT_RUNNING_UPSTREAM, f"the release has not passed {name} yet: see gate Order")
-    longest = parse_duration(row.longest_soak)
-    if row.running_since is not None:
-        longest = max(longest, now - row.running_since)
+    longest = soaked_time(row, now)
     if longest >= required:
         return passed(f"has run for the required {format_duration(required)} in {name}")
     # Rounded down, so that not every pass writes another message.
@@ -140,4 +160,11 @@ def _soaked(name: str, rows: Mapping[str, Passage], required: timedelta, now: da
     message = f"has run for {format_duration(longest - longest % step)} of {format_duration(required)} in {name}"
     if row.running_since is None:
         return waiting(reasons.NOT_RUNNING_UPSTREAM, f"{message}, but no longer runs there: promote it there again")
-    return waiting(reasons.SOAKING, message, row.running_since + required)
+    interruption, end = current_interruption(row), soak_ends_at(row, row.running_since, required)
+    if interruption is None:
+        note = ", without the time in which it kept crashing or was gone" if end > row.running_since + required else ""
+        return waiting(reasons.SOAKING, message + note, end)
+    reason, obstacle = _INTERRUPTED[interruption.cause]
+    if interruption.cause.is_certain or end <= now:
+        return waiting(reason, f"{message}, but {obstacle}")
+    return waiting(reasons.SOAKING, f"{message}, but {obstacle}", end)

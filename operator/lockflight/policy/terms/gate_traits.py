@@ -204,7 +204,14 @@ TRAITS: Final = for_each_gate(
             refuses_beforehand=None,
             skip=Skip(
                 owed_as=Bypass.SOAK,
-                reasons=frozenset({reasons.NOT_RUNNING_UPSTREAM, reasons.SOAK_NOT_MEASURED, reasons.SOAKING}),
+                reasons=frozenset(
+                    {
+                        reasons.CRASHING_UPSTREAM,
+                        reasons.NOT_RUNNING_UPSTREAM,
+                        reasons.SOAK_NOT_MEASURED,
+                        reasons.SOAKING,
+                    }
+                ),
                 settled_by=Settlement.GATE,
             ),
             compares_with_upstream=True,

@@ -31,6 +31,7 @@ from lockflight.insight.views.tools import AppliedByTool, applied_by_tools
 from lockflight.policy.approvals.coverage import describe_versions
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fate
+from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.web import offers
 from lockflight.web.offers import Offer
@@ -66,6 +67,8 @@ async def show(visit: Visit) -> web.Response:
     closed = sorted((gate for gate in gates if gate.closed), key=lambda each: order[each.gate.name])
     offered = (await offers.StackOffers.of(visit, objects, stack)).for_promotion(promotion)
     succeeded = find(promotion.status.conditions, reasons.SUCCEEDED)
+    environments = {each.metadata.name: each for each in objects.all(Environment, (stack,))}
+    environment = environments.get(promotion.spec.environment_ref.name)
     return visit.page(
         "promotion.html",
         live=(stack,),
@@ -75,7 +78,7 @@ async def show(visit: Visit) -> web.Response:
         headline=headline(promotion, visit.now, visit.zone, [change] if change else (), fate=fate),
         sentence=standing.describe_phase(promotion),
         message=succeeded.message if succeeded else "",
-        notes=[*route_lines(release, promotion), *view.notes(promotion)],
+        notes=[*route_lines(release, promotion), *health_of_promotion(promotion, environment), *view.notes(promotion)],
         fate=fate,
         since_then=list(since_then(promotion, fates, visit.zone, visit.now)),
         undone=fates.undone_by(promotion),

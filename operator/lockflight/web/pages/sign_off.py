@@ -12,6 +12,7 @@ from aiohttp import web
 
 from lockflight.api.common import parse_duration
 from lockflight.api.environment import Environment, Require
+from lockflight.api.health import HealthState
 from lockflight.api.kinds import PROMOTION
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
@@ -31,6 +32,10 @@ from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import Visit
 
 _UNITS: Final = {"day": 86_400, "hour": 3600, "minute": 60, "second": 1}
+_HEALTH_WARNINGS: Final = {
+    HealthState.DEGRADED: "parts of this version are not running right now",
+    HealthState.UNKNOWN: "it is not known whether this version is running right now",
+}
 
 
 async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsent | None = None) -> web.Response:
@@ -63,7 +68,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         environment=environment,
         url=environment.url(release.spec.application) if environment else None,
         route=describe_route(release, promotion),
-        warnings=route_warnings(release, promotion),
+        warnings=(*route_warnings(release, promotion), *_health_warnings(environment, promotion)),
         checks=_checks(promotion, release),
         replaced=replaced_failures(release, (promotion,)),
         still_needed=_still_needed(requests, panel.roles),
@@ -79,6 +84,13 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         others=[entry for entry in not_yet(promotion) if entry not in own.values()],
         command=f"lockflight -n {stack} sign-off {name} --role ROLE",
     )
+
+
+def _health_warnings(environment: Environment | None, promotion: Promotion) -> list[str]:
+    """What the release's own warnings leave out, because it does not stop a soak for good."""
+    rows = environment.status.health or () if environment is not None else ()
+    states = {each.state for each in rows if each.promotion_uid == promotion.metadata.uid}
+    return [text for state, text in _HEALTH_WARNINGS.items() if state in states]
 
 
 def _checks(promotion: Promotion, release: Release) -> list[str]:

@@ -44,6 +44,7 @@ from lockflight.workflow.live.configuration import SOURCES_INTERVAL as SOURCES_I
 from lockflight.workflow.live.configuration import configuration_pending as configuration_pending
 from lockflight.workflow.live.configuration import refresh_configuration_pending
 from lockflight.workflow.live.drift import check_and_revert_drift, record_differences, unreported_drift
+from lockflight.workflow.live.health import check_health
 from lockflight.workflow.live.own_work import read_expected, work_stamp
 from lockflight.workflow.live.pins import find_foreign_revisions
 from lockflight.workflow.live.tool_conditions import refresh_tool_conditions
@@ -230,7 +231,7 @@ def _forget_replaced_deployments(deps: Deps, environments: Sequence[Environment]
 
 
 async def compare_targets(deps: Deps) -> None:
-    """Compare once what runs in UAT, in Production, and wherever drift is detected."""
+    """Check the health of what runs once, and compare it in UAT, in Production, and wherever drift is detected."""
     await asyncio.gather(*(_compare_safely(deps, environment) for environment in _environments_to_compare(deps)))
 
 
@@ -249,6 +250,8 @@ class _Comparison:
     live: Mapping[Ref, Mapping[str, Any]]
     unread: str = ""
     """Why the objects of Argo CD or Flux were not compared."""
+    pods: Sequence[Mapping[str, Any]] | None = None
+    """None if nothing was read."""
 
 
 _Compared = dict[tuple[str, str, str], _Comparison]
@@ -280,6 +283,8 @@ async def _compare_environment(deps: Deps, environment: Environment, compared: _
     is_recorded = environment.spec.tier.rank >= Tier.UAT.rank
     if is_recorded:
         environment = await _compare_targets(deps, environment, compared)
+    read = {key: Live(found.live, tuple(found.pods)) for key, found in compared.items() if found.pods is not None}
+    environment = await check_health(deps, environment, environment.status.targets, read)
     effective, free = effective_environment(deps, environment), _free_targets(deps, environment)
     stamps = {(row.namespace, row.application): stamp for row, stamp in free}
     differing: dict[tuple[str, str], tuple[Difference, ...]] = {}
@@ -361,7 +366,9 @@ async def _compare_target(
         unpinned, unread = await find_foreign_revisions(deps, environment, effective, row, promotion), ""
     except RefusedError as error:
         unpinned, unread = (), str(error)
-    return _Comparison((*differences, *foreign, *unpinned, *break_glass_writes(read.objects)), read.objects, unread)
+    return _Comparison(
+        (*differences, *foreign, *unpinned, *break_glass_writes(read.objects)), read.objects, unread, read.pods
+    )
 
 
 def _differences_unless_unchanged(

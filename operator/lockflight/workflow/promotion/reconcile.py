@@ -73,6 +73,7 @@ from lockflight.workflow.gather.coverage import covered_by_sign_offs
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.snapshot import candidate_changes, expected_snapshot, remember_snapshot
 from lockflight.workflow.helm.run import waits_for_deployer
+from lockflight.workflow.live.health import check_health_before_start
 from lockflight.workflow.promotion import external, metrics
 from lockflight.workflow.promotion.execute import Stage, execute, stage_of
 from lockflight.workflow.promotion.external import reconcile_sign_off
@@ -148,6 +149,7 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
             return await _keep_waiting(deps, snapshot, verdicts, decision)
         if isinstance(decision, Finish):
             return await _decide_from_fresh_reads(deps, promotion, may_start=False)
+    await check_health_before_start(deps, promotion)
     target = _target(snapshot)
     async with _exclusive_target(deps, promotion, target) as exclusive:
         if not exclusive:

@@ -28,6 +28,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.policy.analysis.rules import invalid_queries
 from lockflight.policy.changes.emergency import environments_with_debts, open_debts
 from lockflight.policy.environments.queue import gates_seen_by_peers
+from lockflight.policy.environments.soak_time import interruptions_of
 
 NAMESPACE = "Namespace"
 """The only key kind that is not a Lockflight kind; its namespace is empty."""
@@ -313,7 +314,8 @@ def _of_status(obj: AnyObject) -> object:
             # A change shows which of the added fields it removes.
             drift = tuple(each.digest for each in obj.status.drift if each.digest)
             servers = obj.status.metrics_servers, obj.status.git_servers
-            return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift
+            soaks = tuple((row.digest, each) for row in obj.status.health or () for each in interruptions_of(row))
+            return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks
         case ReleaseCalendar():
             return obj.status.approvals, obj.status.governance
         case Cluster():

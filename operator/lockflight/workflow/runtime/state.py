@@ -18,6 +18,7 @@ from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.analysis.servers import MetricsServer
 from lockflight.policy.changes.unauthorized import Finding
 from lockflight.policy.live.expected import ExpectedObject
+from lockflight.policy.live.health import Workloads
 from lockflight.policy.live.manifest_comparison import Difference, Drift
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import PlanProblem, Ref
@@ -180,6 +181,8 @@ class Comparisons:
         self._applied: MutableMapping[tuple[str, str], tuple[ExpectedObject, ...]] = PackedCache(_MAX_APPLIED_BYTES)
         self.matches: dict[tuple[str, str], object] = {}
         """By the keys of ``applied``: all inputs of the last comparison that found no difference."""
+        self.workloads: dict[tuple[str, str], Workloads] = {}
+        """By the keys of ``applied``: the objects whose health is checked."""
         self._urgent: dict[str, TargetNamespace] = {}
         self.requested = asyncio.Event()
 
@@ -204,6 +207,7 @@ class Comparisons:
         for key in [key for key in self._applied if key not in kept]:
             del self._applied[key]
         self.matches = {key: inputs for key, inputs in self.matches.items() if key in kept}
+        self.workloads = {key: workloads for key, workloads in self.workloads.items() if key in kept}
 
     def request(self, namespace: TargetNamespace) -> None:
         """Ask for a comparison out of turn."""

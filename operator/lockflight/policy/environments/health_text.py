@@ -1,0 +1,71 @@
+"""Health in words: the same on the command line, on the pages, and in events."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from lockflight.api.address import cluster_of, namespace_in
+from lockflight.api.environment import Environment
+from lockflight.api.health import HealthState, InterruptionCause, TargetHealth
+from lockflight.api.promotion import Promotion
+from lockflight.api.release import Passage
+
+TROUBLE: Final = (HealthState.GONE, HealthState.CRASHING, HealthState.DEGRADED)
+_STATES: Final = {
+    HealthState.GONE: "gone",
+    HealthState.CRASHING: "keeps crashing",
+    HealthState.DEGRADED: "not ready",
+    HealthState.UNKNOWN: "health unknown",
+    HealthState.HEALTHY: "",
+}
+_NOW: Final = {InterruptionCause.CRASHING: "keeps crashing in", InterruptionCause.GONE: "is gone from"}
+_EARLIER: Final = {InterruptionCause.CRASHING: "kept crashing in", InterruptionCause.GONE: "was gone from"}
+
+
+def brief_health(health: TargetHealth) -> str:
+    """Such as "keeps crashing, 0/2 ready"."""
+    has_counts = health.state not in (HealthState.GONE, HealthState.UNKNOWN)
+    ready = f"{health.ready_replicas}/{health.replicas} ready" if has_counts else ""
+    return ", ".join(filter(None, (_STATES[health.state], ready)))
+
+
+def describe_health(health: TargetHealth) -> str:
+    """The state, the replicas, the restarts, and the last crash."""
+    if health.state in (HealthState.GONE, HealthState.UNKNOWN):
+        return f"{_STATES[health.state]}: {health.message}"
+    parts = [brief_health(health) + (f" ({health.message})" if health.state in TROUBLE and health.message else "")]
+    if health.restarts:
+        parts.append(f"{health.restarts} restart{'s' if health.restarts > 1 else ''}")
+    if (crash := health.last_crash) is not None:
+        reason = f" ({crash.reason})" if crash.reason else ""
+        parts.append(f"container {crash.container} last ended with exit code {crash.exit_code}{reason}")
+    return ", ".join(parts)
+
+
+def health_lines(environment: Environment | None, digest: str | None) -> Iterator[str]:
+    """The health of a release in each cluster of the environment, and how to find the cause of its crashes."""
+    for target in environment.status.targets if environment is not None else ():
+        if environment is None or target.digest != digest or (health := environment.health_of(target)) is None:
+            continue
+        cluster = cluster_of(target.namespace)
+        yield f"health in {environment.metadata.name}{f' ({cluster})' if cluster else ''}: {describe_health(health)}"
+        if health.state is HealthState.CRASHING and (crash := health.last_crash) is not None:
+            command = f"kubectl -n {namespace_in(target.namespace)} logs {crash.pod} -c {crash.container} --previous"
+            yield f"its log{f', in cluster {cluster}' if cluster else ''}: {command}"
+
+
+def health_of_promotion(promotion: Promotion, environment: Environment | None) -> Iterator[str]:
+    """The ``health_lines`` of what the promotion has deployed, for as long as that runs."""
+    targets = environment.status.targets if environment is not None else ()
+    yield from health_lines(
+        environment, next((t.digest for t in targets if t.promotion_uid == promotion.metadata.uid), None)
+    )
+
+
+def health_warnings(passage: Passage) -> Iterator[str]:
+    """What those who decide have to know. It has no numbers, because tickets get a comment whenever it changes."""
+    for cause in (InterruptionCause.CRASHING, InterruptionCause.GONE):
+        found = [each for each in passage.interruptions or () if each.cause is cause]
+        if any(each.until is None for each in found):
+            yield f"this version {_NOW[cause]} {passage.name}"
+        elif found:
+            yield f"this version {_EARLIER[cause]} {passage.name} for a while"

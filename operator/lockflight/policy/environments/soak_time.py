@@ -1,0 +1,88 @@
+"""How long a release has soaked: the time that it ran, without that in which it kept crashing or was gone."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime, timedelta
+
+from lockflight.api.common import duration_field, parse_duration
+from lockflight.api.environment import Environment
+from lockflight.api.health import HealthState, Interruption, InterruptionCause, TargetHealth
+from lockflight.api.release import Passage
+from lockflight.policy.environments.targets import RunningPeriod
+from lockflight.policy.live.interruptions import merge_interruptions
+
+
+def soaked_time(passage: Passage, now: datetime) -> timedelta:
+    """The soak of its longest run."""
+    longest = parse_duration(passage.longest_soak)
+    if passage.running_since is None:
+        return longest
+    return max(longest, _counted(passage.interruptions or (), passage.running_since, now))
+
+
+def soak_ends_at(passage: Passage, running_since: datetime, required: timedelta) -> datetime:
+    """When its current run has soaked, if no more time is lost than in the interruptions that have ended."""
+    end = running_since + required
+    for each in passage.interruptions or ():
+        if each.until is not None and each.since < end:
+            end += max(timedelta(), each.until - max(each.since, running_since))
+    return end
+
+
+def current_interruption(passage: Passage) -> Interruption | None:
+    """Why its soak does not advance now."""
+    return next((each for each in passage.interruptions or () if each.until is None), None)
+
+
+def resumed(passage: Passage, at: datetime) -> Passage:
+    """The proof if the release is healthy from ``at`` on, and was so where that is not known yet."""
+    return passage.with_fields(interruptions=merge_interruptions(_ended(passage.interruptions or (), at)) or None)
+
+
+def interruptions_of(health: TargetHealth) -> Iterator[Interruption]:
+    """The interruptions in one target, including those that last."""
+    yield from health.interruptions
+    if health.crashes is not None:
+        cause = InterruptionCause.CRASHING if health.crashes.is_lasting else InterruptionCause.RESTARTING
+        yield Interruption(cause=cause, since=health.crashes.since)
+    if health.state in (HealthState.GONE, HealthState.UNKNOWN):
+        yield Interruption(cause=InterruptionCause(health.state.value), since=health.since)
+
+
+def with_soak(passage: Passage, periods: Sequence[RunningPeriod], environment: Environment | None) -> Passage:
+    """The proof with the periods in which the release ran, and with its health in all clusters."""
+    rows = [each for each in (environment.status.health or () if environment else ()) if each.digest == passage.digest]
+    reported = [interruption for each in rows for interruption in interruptions_of(each)]
+    stored = [each for each in passage.interruptions or () if each.until is not None or not rows]
+    known = merge_interruptions((*stored, *reported))
+    ended = [(each.since, each.until) for each in periods if each.until is not None]
+    longest = max([parse_duration(passage.longest_soak), *(_counted(known, *each) for each in ended)])
+    running_since = next((period.since for period in periods if period.until is None), None)
+    kept = [each for each in known if each.until is not None]
+    if ended and (running_since is None or not rows):
+        kept += _ended((each for each in known if each.until is None), ended[-1][1])
+    if running_since is not None and environment is not None:
+        current = filter(None, map(environment.health_of, environment.status.targets))
+        kept += (each for row in current if row in rows for each in interruptions_of(row))
+    # Those of earlier deployments are in the longest soak.
+    interruptions = merge_interruptions(each for each in kept if each.until is None or each.until > passage.deployed_at)
+    return passage.with_fields(
+        running_since=running_since,
+        replaced_at=periods[-1].until if periods else passage.replaced_at,
+        longest_soak=duration_field(longest),
+        interruptions=interruptions or None,
+    )
+
+
+def _ended(interruptions: Iterable[Interruption], at: datetime) -> Iterator[Interruption]:
+    for each in interruptions:
+        if each.until is not None:
+            yield each
+        elif each.cause.is_certain and each.since < at:
+            yield each.with_fields(until=at)
+
+
+def _counted(interruptions: Sequence[Interruption], since: datetime, until: datetime) -> timedelta:
+    """The time between two instants that is in none of the merged interruptions."""
+    until = min([until, *(each.since for each in interruptions if each.until is None)])
+    overlaps = (min(each.until, until) - max(each.since, since) for each in interruptions if each.until is not None)
+    return max(timedelta(), until - since - sum((max(each, timedelta()) for each in overlaps), timedelta()))

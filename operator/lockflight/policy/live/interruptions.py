@@ -1,0 +1,37 @@
+"""Keep the times that do not count as soak in a short list."""
+
+from collections.abc import Iterable
+from datetime import datetime
+from itertools import pairwise
+
+from lockflight.api.health import MAX_INTERRUPTIONS, Interruption, InterruptionCause
+
+
+def merge_interruptions(interruptions: Iterable[Interruption]) -> tuple[Interruption, ...]:
+    """In order and without overlaps, then at most one that lasts. Of too many, the closest ones become one."""
+    given = sorted(interruptions, key=lambda each: (each.since, each.cause))
+    merged: list[Interruption] = []
+    for each in (each for each in given if each.until is not None):
+        if merged and each.since <= _end(merged[-1]):
+            merged[-1] = _joined(merged[-1], each)
+        else:
+            merged.append(each)
+    while len(merged) >= MAX_INTERRUPTIONS:
+        gaps = [later.since - _end(earlier) for earlier, later in pairwise(merged)]
+        index = gaps.index(min(gaps))
+        merged[index : index + 2] = [_joined(merged[index], merged[index + 1])]
+    if lasting := [each for each in given if each.until is None]:
+        merged.append(Interruption(cause=_worst(lasting), since=lasting[0].since))
+    return tuple(merged)
+
+
+def _end(interruption: Interruption) -> datetime:
+    return interruption.until or interruption.since
+
+
+def _joined(earlier: Interruption, later: Interruption) -> Interruption:
+    return earlier.with_fields(cause=_worst((earlier, later)), until=max(_end(earlier), _end(later)))
+
+
+def _worst(interruptions: Iterable[Interruption]) -> InterruptionCause:
+    return min((each.cause for each in interruptions), key=list(InterruptionCause).index)
