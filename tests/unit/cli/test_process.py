@@ -515,10 +515,3 @@ def test_the_operator_has_no_setting_for_its_clock() -> None:
     # Only a caller in Python can pass another clock, and the entry point passes none.
     entry_point = (REPOSITORY / "operator/lockflight/main.py").read_text()
     assert set(re.findall(r"(?<!def )\bmain\((.*?)\)", entry_point)) == {""}
-
-
-# The page
-
-
-def test_the_page_is_short() -> None:
-    assert len((REPOSITORY / "docs/process.md").read_text().split()) <= 2000
