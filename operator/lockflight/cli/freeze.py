@@ -235,8 +235,11 @@ _held_application = click.option("--application", help="With --env: only this ap
 def hold(app: App, release: str | None, environment: str | None, application: str | None, reason: str) -> None:
     """Put a release, or the promotions in an environment, on hold.
 
-    A release on hold is not promoted to further environments. A hold on an environment blocks all its promotions:
-    automatic and manual ones, rollbacks, and removals. You need the verb govern on the environment.
+    A release on hold is deployed nowhere: neither to further environments, nor again where it runs, as with new values.
+    It can still be removed, and the deployment that replaced it can be rolled back.
+
+    A hold on an environment blocks all its promotions: automatic and manual ones, rollbacks, and removals. You need the
+    verb govern on the environment.
     """
     _one_of(release, environment, application)
     if environment:
