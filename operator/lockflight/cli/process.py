@@ -21,14 +21,14 @@ from lockflight.cli.objects import list_all, wait_for
 from lockflight.cli.options import DURATION, ROOT, RoleType, comment_option, unresolved_root_option, yes_option
 from lockflight.cli.process_options import ROLES, company_from
 from lockflight.cli.process_sources import (
-    InvalidFileError,
     Roles,
     Source,
     contradictions,
+    helm_option,
     list_rules,
     parse_source,
     read_cluster,
-    read_texts,
+    read_files,
     roles_without_members,
     rules_after_applying,
 )
@@ -39,9 +39,6 @@ from lockflight.insight.process.rules import PendingRule, Process, Rule, name_of
 from lockflight.memory import files
 from lockflight.policy.calendar.times import InvalidTime
 
-_helm_option = click.option(
-    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
-)
 _offline_option = click.option("--offline", is_flag=True, help="Do not compare the files with a cluster.")
 
 
@@ -117,7 +114,7 @@ class _Report:
 @click.option("--force", is_flag=True, help="Replace files that exist with other content.")
 @_offline_option
 @unresolved_root_option
-@_helm_option
+@helm_option
 @command_options
 @pass_app
 def init(app: App, /, *, folder: Path, force: bool, offline: bool, helm: str, **given: Any) -> None:
@@ -154,6 +151,8 @@ def init(app: App, /, *, folder: Path, force: bool, offline: bool, helm: str, **
     _show(app, report)
     output.line("CI has to report regression, performance, and security tests: rules.yaml has the commands.")
     output.line(f"Once it is applied, see whose rights would stop releases: {app.command_in(None, 'doctor')}")
+    document = _command(app, f"report process {shlex.quote(str(folder))} --file process.html")
+    output.line(f"To read it in sentences: {document}")
     output.line(f"After each edit, and in CI: {_command(app, f'process check {shlex.quote(str(folder))}')}")
 
 
@@ -182,7 +181,7 @@ def _write(texts: Mapping[str, bytes], *, force: bool) -> None:
 @click.argument("paths", nargs=-1, metavar="[PATH]...")
 @_offline_option
 @unresolved_root_option
-@_helm_option
+@helm_option
 @command_options
 @pass_app
 def check(app: App, *, paths: Sequence[str], offline: bool, helm: str) -> None:
@@ -207,7 +206,7 @@ def check(app: App, *, paths: Sequence[str], offline: bool, helm: str) -> None:
         raise NotFoundError(msg)
     root = _root(app, cluster)
     namespace = app.chosen_namespace or (root if cluster is None else app.api.namespace)
-    report = _check(app, _read_files(paths, root, helm, namespace), cluster, root)
+    report = _check(app, read_files(paths, root, helm, namespace), cluster, root)
     if app.as_data:
         output.show_data(app, _data(report))
     else:
@@ -215,14 +214,6 @@ def check(app: App, *, paths: Sequence[str], offline: bool, helm: str) -> None:
     if report.conflicts:
         msg = f"{len(report.conflicts)} conflict{'' if len(report.conflicts) == 1 else 's'}"
         raise CliError(msg)
-
-
-def _read_files(paths: Sequence[str], root: str, helm: str | None, namespace: str | None) -> list[Source]:
-    sources = [parse_source(name, text, root, helm, namespace) for name, text in read_texts(paths).items()]
-    if paths and not any(source.rules or source.rbac or source.change_systems for source in sources):
-        msg = f"{', '.join(paths)} has no rules: name the folder that lockflight process init FOLDER --team NAME wrote"
-        raise InvalidFileError(msg)
-    return sources
 
 
 def _cluster(app: App, *, is_needed: bool = False) -> Source | None:
@@ -395,7 +386,7 @@ def rehearse(app: App, *, paths: Sequence[str], train: str | None, offline: bool
     reads the calendar in the cluster to see which trains have left.
     """
     documents = []
-    sources = _read_files(paths, _root(app, None), None, app.chosen_namespace)
+    sources = read_files(paths, _root(app, None), None, app.chosen_namespace)
     for rule in (rule for source in sources for rule in source.rules.values()):
         applied = None if offline or train else _applied_calendar(app, rule)
         try:

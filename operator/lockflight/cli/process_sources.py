@@ -52,6 +52,10 @@ _BOARDS: Final = {"cab": "lockflight-cab", "emergencyCab": "lockflight-emergency
 """The ClusterRoles behind ``people`` and ``roles`` in the values of the chart lockflight."""
 _RELEASERS: Final = "lockflight-release-manager"
 
+helm_option = click.option(
+    "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
+)
+
 
 class InvalidFileError(CliError):
     """A file cannot be used. The command line is right, so its usage is not shown."""
@@ -98,6 +102,15 @@ def _subjects(binding: Manifest) -> set[tuple[str, str]]:
 
 
 # Files
+
+
+def read_files(paths: Sequence[str], root: str, helm: str | None, namespace: str | None) -> list[Source]:
+    """What these files and folders contain. Raises InvalidFileError, also if that is nothing."""
+    sources = [parse_source(name, text, root, helm, namespace) for name, text in read_texts(paths).items()]
+    if paths and not any(source.rules or source.rbac or source.change_systems for source in sources):
+        msg = f"{', '.join(paths)} has no rules: name the folder that lockflight process init FOLDER --team NAME wrote"
+        raise InvalidFileError(msg)
+    return sources
 
 
 def read_texts(paths: Sequence[str]) -> dict[str, bytes]:

@@ -17,7 +17,14 @@ from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.audit.records import archive_options
 from lockflight.cli.commands import CliError, Command, Group
 from lockflight.cli.objects import get, list_all
-from lockflight.cli.options import parse_time, root_option
+from lockflight.cli.options import ROOT, parse_time, root_option, unresolved_root_option
+from lockflight.cli.process_sources import (
+    InvalidFileError,
+    contradictions,
+    helm_option,
+    read_files,
+    rules_after_applying,
+)
 from lockflight.cli.stack_objects import calendars_of_stack
 from lockflight.cli.writers.files import Delivery, deliver, document_options
 from lockflight.insight.documents.cadence import (
@@ -32,10 +39,14 @@ from lockflight.insight.documents.cadence import (
     verdict,
 )
 from lockflight.insight.documents.environment import environment_history, period_text
+from lockflight.insight.documents.model import Document
 from lockflight.insight.documents.release import release_note
 from lockflight.insight.maturity import Maturity, Thresholds, TrainMetrics, maturity
+from lockflight.insight.process.rules import Process
+from lockflight.insight.strategy.document import PERIOD, SIGNATURES, strategy_document
 from lockflight.operations.reports import CHANGE_SIGNATURES, change_document
 from lockflight.operations.reports import material as material
+from lockflight.operations.strategy import process_document
 from lockflight.operations.trail import delivery_records
 from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.calendar.times import InvalidTime
@@ -102,18 +113,56 @@ def environment(
     deliver(app, environment_history(environment_object, records, begins, ends), delivery, records.zone, period=period)
 
 
+@click.command("process", cls=Command)
+@click.argument("paths", nargs=-1, metavar="[PATH]...")
+@document_options
+@unresolved_root_option
+@helm_option
+@command_options
+@pass_app
+def _process(app: App, *, paths: Sequence[str], delivery: Delivery, helm: str) -> None:
+    """Generate the environment and release strategy: the rules in sentences, to be signed.
+
+    It has the environments, the promotion flow, the cadence with the next twelve months, the change types, and who
+    approved which version. Without PATH, it describes the rules in force in the cluster: of the stack in -n, or else of
+    all. With PATH, it is a draft from those files, such as the folder of process init, and needs no cluster.
+    """
+    if paths:
+        document, zone = _draft(app, paths, helm)
+    else:
+        document, zone = process_document(app, [app.chosen_namespace] if app.chosen_namespace else ())
+    deliver(app, document, delivery, zone, period=PERIOD, signatures=SIGNATURES, is_offline=bool(paths))
+
+
+def _draft(app: App, paths: Sequence[str], helm: str) -> tuple[Document, ZoneInfo]:
+    """The strategy according to files. Raises CliError."""
+    root, stack = app.chosen_root or ROOT, app.chosen_namespace
+    sources = read_files(paths, root, helm, stack or root)
+    if problems := [*contradictions(sources), *(finding for source in sources for finding in source.findings)]:
+        raise InvalidFileError("\n".join(f"{each.rule}: {each.message}" for each in problems))
+    rules = rules_after_applying(None, sources, app.now())
+    chosen = [rule for rule in rules if stack in (None, root) or rule.metadata.namespace in (root, stack)]
+    process = Process(chosen, root, app.now())
+    if not process.stages:
+        msg = f"{', '.join(paths)} has no environments of {stack or 'a stack'}: name the files of the teams, too"
+        raise InvalidFileError(msg)
+    systems = {name: system for source in sources for name, system in source.change_systems.items()}
+    return strategy_document(process, systems.values(), files=", ".join(paths))
+
+
 _DEFAULT = Thresholds()
 _SHARE = click.FloatRange(0, 1)
 
 
 @click.group(cls=Group)
 def report() -> None:
-    """Generate change records, release notes, histories, and metrics."""
+    """Generate the release strategy, change records, release notes, histories, and metrics."""
 
 
 report.add_command(change)
 report.add_command(release)
 report.add_command(environment)
+report.add_command(_process)
 
 
 @report.command()

@@ -3,7 +3,18 @@
 from collections.abc import Iterable, Iterator
 from html import escape
 
-from lockflight.insight.documents.model import Block, Document, Facts, Listed, Paragraph, Table
+from lockflight.insight.documents.model import (
+    MARK_COLORS,
+    Block,
+    Document,
+    Facts,
+    Flow,
+    Heading,
+    Listed,
+    Paragraph,
+    Planner,
+    Table,
+)
 
 _STYLE = """
 :root { color-scheme: light; }
@@ -30,12 +41,30 @@ table.facts td { max-width: none; }
   thead { display: table-header-group; } tr { break-inside: avoid; } h2 { break-after: avoid; }
 }
 """
+_PROSE_STYLE = """
+body { max-width: 58rem; }
+h3 { font-size: 1rem; margin: 1.3rem 0 .4rem; break-after: avoid; }
+table { font-size: 13.5px; } table.facts { width: 100%; } table.facts th { white-space: normal; width: 10rem; }
+.arrow { padding: .2rem 0 .2rem 4rem; color: #57606a; white-space: pre-line; line-height: 1; }
+.station { display: grid; grid-template-columns: 10rem 3fr 2fr; border: 1px solid #2f5d8a; border-radius: 6px;
+  overflow: hidden; overflow-wrap: anywhere; break-inside: avoid; font-size: 13px; }
+.station > * { padding: .5rem .7rem; } .station ul { margin: 0; padding-left: 1rem; }
+.station > strong { background: #2f5d8a; color: #fff; align-content: center; text-align: center; }
+table.planner { table-layout: fixed; font-size: 10px; break-inside: avoid; }
+table.planner th, table.planner td { padding: .25rem 0; text-align: center; }
+table.planner tr > :first-child { width: 4.5rem; } table.planner td.none { border: 0; }
+.legend span { padding: 0 .35rem; border: 1px solid #d0d7de; }
+* { print-color-adjust: exact; }
+@page { size: A4 portrait; margin: 16mm; }
+@media print { table, .station { font-size: 10px; } table.planner { font-size: 7px; } }
+"""
 _LONG = 24
 """Longer words, such as image names, can be broken anywhere."""
 
 
 def write(document: Document) -> str:
     """The document as a whole page."""
+    style = _STYLE + (_PROSE_STYLE if document.is_prose else "")
     cover = "\n".join(_block(document.cover)) if document.cover else ""
     body = "\n".join(
         line
@@ -47,7 +76,7 @@ def write(document: Document) -> str:
         '<meta name="viewport" content="width=device-width, initial-scale=1">\n'
         # A second line of defense, in case untrusted text was not escaped.
         "<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'\">\n"
-        f"<title>{escape(document.title)}</title>\n<style>{_STYLE}</style>\n</head>\n<body>\n"
+        f"<title>{escape(document.title)}</title>\n<style>{style}</style>\n</head>\n<body>\n"
         f'<h1>{escape(document.title)}</h1>\n<p class="subtitle">{escape(document.subtitle)}</p>\n'
         f"{cover}{body}\n</body>\n</html>\n"
     )
@@ -68,6 +97,38 @@ def _block(block: Block) -> Iterator[str]:
             yield f"<p>{escape(text)}</p>"
         case Listed(items):
             yield f"<ol>{''.join(f'<li>{escape(item)}</li>' for item in items)}</ol>"
+        case Heading():
+            yield f"<h3>{escape(block.text)}</h3>"
+        case Flow():
+            yield from _flow(block)
+        case Planner():
+            yield from _planner(block)
+
+
+def _flow(flow: Flow) -> Iterator[str]:
+    for station in flow.stations:
+        line = "│" if station.follows else "&nbsp;"
+        yield f'<div class="arrow">{line}\n▼ {escape(station.arrow)}</div>'
+        yield f'<div class="station"><strong>{escape(station.name)}</strong>'
+        for title, items in (("To enter", station.inputs), ("To pass", station.outputs)):
+            yield f"<div><b>{title}</b><ul>{''.join(f'<li>{escape(item)}</li>' for item in items)}</ul></div>"
+        yield "</div>"
+
+
+def _planner(planner: Planner) -> Iterator[str]:
+    days = "".join(f'<th scope="col">{day}</th>' for day in range(1, 32))
+    yield f'<table class="planner"><thead><tr><th scope="col">Month</th>{days}</tr></thead><tbody>'
+    for name, month in planner.months:
+        cells = ('<td class="none"></td>' if marks is None else _marked("td", marks) for marks in month)
+        yield f'<tr><th scope="row">{escape(name)}</th>{"".join(cells)}</tr>'
+    legend = " &nbsp; ".join(f"{_marked('span', mark)} {escape(meaning)}" for mark, meaning in planner.legend)
+    yield f'</tbody></table><p class="legend">{legend}</p>'
+
+
+def _marked(tag: str, marks: str) -> str:
+    color = MARK_COLORS.get(marks[:1])
+    style = f' style="background: rgb{color}"' if color else ""
+    return f"<{tag}{style}>{escape(marks)}</{tag}>"
 
 
 def _table_row(cells: Iterable[str]) -> str:

@@ -1,4 +1,4 @@
-"""Writes a document as PDF/A-2U in A4 landscape, with embedded fonts, so that it can be archived."""
+"""Writes a document as PDF/A-2U on A4 pages, with embedded fonts, so that it can be archived."""
 
 import os
 import re
@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from html import escape
 from importlib.resources import as_file, files
 from importlib.util import find_spec
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,7 +17,20 @@ from fpdf.enums import DocumentCompliance, MethodReturnValue, TableBordersLayout
 from fpdf.fonts import FontFace, TTFFont
 
 from lockflight.insight.documents.cover import SIGNATURE
-from lockflight.insight.documents.model import Block, Document, Facts, Listed, Paragraph, Section, Table
+from lockflight.insight.documents.model import (
+    MARK_COLORS,
+    Block,
+    Document,
+    Facts,
+    Flow,
+    Heading,
+    Listed,
+    Paragraph,
+    Planner,
+    Section,
+    Station,
+    Table,
+)
 from lockflight.memory import MIB
 from lockflight.memory.files import check
 
@@ -32,8 +45,16 @@ _PART: Final = re.compile(r"[^-/@.:_]*[-/@.:_]+|[^-/@.:_]+")
 _MARGIN: Final = 12.0
 _LINE: Final = 3.6
 _SIZE: Final = 7.5
+_PROSE_MARGIN: Final = 18.0
+_PROSE_LINE: Final = 4.4
+_PROSE_SIZE: Final = 9.0
+_NAME_WIDTH: Final = 36.0
+"""In prose: of the names of facts, and of the stations of a flow."""
 _PADDING: Final = 1.0
 _SIGNATURE_PADDING: Final = 4 * _PADDING
+_STATION_SIZE: Final = 8.0
+_ARROW_LENGTH: Final = 7.0
+_DAY_HEIGHT: Final = 5.6
 _MAX_LINES: Final = 30
 """Longer rows are split, because a row cannot continue on the next page."""
 _MAX_WORD_WIDTH: Final = 60.0
@@ -42,6 +63,9 @@ _BLUE: Final = (47, 93, 138)
 _HEAD: Final = (234, 241, 248)
 _NAMES: Final = (246, 248, 250)
 _GREY: Final = (87, 96, 106)
+_INK: Final = (27, 31, 36)
+_BORDER: Final = (208, 215, 222)
+_WHITE: Final = (255, 255, 255)
 
 
 class FontError(ValueError):
@@ -54,7 +78,7 @@ def write(document: Document, time: datetime, font: Path | None = None) -> bytes
     ``font`` is for characters that the built-in font lacks; default: the file in FONT_VARIABLE. Raises FontError.
     """
     named = os.environ.get(FONT_VARIABLE)
-    pdf = _Pdf(document.title, font or (Path(named) if named else None))
+    pdf = _Pdf(document.title, font or (Path(named) if named else None), is_prose=document.is_prose)
     pdf.set_creation_date(time)
     pdf.set_title(pdf.shown(document.title))
     pdf.set_producer("Lockflight")
@@ -68,11 +92,13 @@ def write(document: Document, time: datetime, font: Path | None = None) -> bytes
         pdf.words(document.title, 15, bold=True)
         pdf.words(document.subtitle, 8, color=_GREY)
     for index, section in enumerate(document.sections):
-        if document.cover is not None and index == 1:
+        if document.cover is not None and index == 1 and not document.is_prose:
             # The first one explains how to read the document.
             pdf.add_page()
-        pdf.heading(section.title, _room(section))
-        for block in section.blocks:
+        pdf.heading(section.title, _room(section) + (30 if document.is_prose else 0))
+        for block, following in zip_longest(section.blocks, section.blocks[1:]):
+            if isinstance(block, Heading) and pdf.will_page_break(pdf.room_for(following)):
+                pdf.add_page()
             pdf.block(block)
     if pdf.notes:
         pdf.heading("Characters that this PDF cannot show", 24)
@@ -153,11 +179,15 @@ def _widest_reduced(widths: Sequence[float], room: float) -> list[float]:
 
 
 class _Pdf(FPDF):
-    def __init__(self, title: str, font: Path | None = None) -> None:
-        super().__init__(orientation="landscape", unit="mm", format="A4", enforce_compliance=DocumentCompliance.PDFA_2U)
-        self._title = title
-        self.set_margins(_MARGIN, _MARGIN)
-        self.set_auto_page_break(auto=True, margin=_MARGIN + 3)
+    def __init__(self, title: str, font: Path | None = None, *, is_prose: bool = False) -> None:
+        orientation = "portrait" if is_prose else "landscape"
+        super().__init__(orientation=orientation, unit="mm", format="A4", enforce_compliance=DocumentCompliance.PDFA_2U)
+        self._title, self._is_prose = title, is_prose
+        margin, self._size, self._line_height = (
+            (_PROSE_MARGIN, _PROSE_SIZE, _PROSE_LINE) if is_prose else (_MARGIN, _SIZE, _LINE)
+        )
+        self.set_margins(margin, margin)
+        self.set_auto_page_break(auto=True, margin=margin + 3)
         fonts = files("lockflight.writers") / "fonts"
         for style, name in (("", "DejaVuSansCondensed.ttf"), ("B", "DejaVuSansCondensed-Bold.ttf")):
             with as_file(fonts / name) as path:
@@ -238,11 +268,12 @@ class _Pdf(FPDF):
             self._shape_for(name)
             self.cell(62, 8, self.shown(name))
             self.set_font(_FONT, size=11)
-            self.set_text_color(27, 31, 36)
+            self.set_text_color(*_INK)
             self.multi_cell(0, 8, self.shown(value), align="L", new_x="LMARGIN", new_y="NEXT")
 
-    def words(self, text: str, size: float = _SIZE, *, bold: bool = False, color: Sequence[int] = (27, 31, 36)) -> None:
+    def words(self, text: str, size: float | None = None, *, bold: bool = False, color: Sequence[int] = _INK) -> None:
         """A paragraph."""
+        size = size or self._size
         self.set_font(_FONT, "B" if bold else "", size)
         self.set_text_color(*color)
         self.multi_cell(0, size * 0.5, self.shown(text), align="L", new_x="LMARGIN", new_y="NEXT")
@@ -252,9 +283,9 @@ class _Pdf(FPDF):
         """Print a heading, on a new page if there is less ``room`` than this, in millimeters."""
         if self.will_page_break(room):
             self.add_page()
-        self.ln(2.5)
+        self.ln(5 if self._is_prose else 2.5)
         self.start_section(self.shown(title))
-        self.words(title, 10.5, bold=True, color=_BLUE)
+        self.words(title, 14 if self._is_prose else 10.5, bold=True, color=_BLUE)
         self.set_draw_color(*_BLUE)
         self.line(self.l_margin, self.get_y() - 0.5, self.w - self.r_margin, self.get_y() - 0.5)
         self.ln(1)
@@ -271,14 +302,125 @@ class _Pdf(FPDF):
             case Listed(items):
                 for number, item in enumerate(items, 1):
                     self.words(f"{number}. {item}")
-        self.ln(1)
+            case Heading():
+                self.ln(2)
+                self.start_section(self.shown(block.text), level=1)
+                self.words(block.text, 10.5, bold=True, color=_BLUE)
+                return
+            case Flow():
+                for station in block.stations:
+                    self._station(station)
+                self.ln(2)
+            case Planner():
+                self._planner(block)
+        self.ln(2 if self._is_prose else 1)
+
+    def room_for(self, block: Block | None) -> float:
+        """How much of a block has to be on the page of its heading, in millimeters. Pictures stay whole if they can."""
+        if isinstance(block, Planner):
+            return 35 + len(block.months) * _DAY_HEIGHT
+        if isinstance(block, Flow):
+            whole = 12 + sum(_ARROW_LENGTH + self._station_height(each) for each in block.stations)
+            return whole if whole < self.eph else 60
+        return min(40, 18 + 6 * len(block.rows)) if isinstance(block, Table) else 40
+
+    def _lines(self, text: str, width: float, size: float, style: str = "") -> list[str]:
+        self.set_font(_FONT, style, size)
+        lines = self.multi_cell(width, _LINE, self.shown(text), dry_run=True, output=MethodReturnValue.LINES, align="L")
+        return [str(line) for line in lines] if isinstance(lines, list) else [text]
+
+    def _station_columns(self, station: Station) -> list[tuple[str, float, list[str]]]:
+        """The title, width, and lines of its inputs and outputs. What would not fit on a page is cut."""
+        room, columns = self.epw - _NAME_WIDTH, []
+        for title, width, items in (
+            ("To enter", room * 0.58, station.inputs),
+            ("To pass", room * 0.42, station.outputs),
+        ):
+            wrapped = (enumerate(self._lines(item, width - 7, _STATION_SIZE)) for item in items)
+            lines = [f"{'  ' if number else '•'} {line}" for item in wrapped for number, line in item]
+            columns.append((title, width, lines if len(lines) <= _MAX_LINES else [*lines[:_MAX_LINES], "…"]))
+        return columns
+
+    def _station_height(self, station: Station) -> float:
+        lines = [len(lines) + 1 for _, _, lines in self._station_columns(station)]
+        return 4 + _LINE * max(*lines, len(self._lines(station.name, _NAME_WIDTH, self._size, "B")))
+
+    def _station(self, station: Station) -> None:
+        height = self._station_height(station)
+        if self.will_page_break(_ARROW_LENGTH + height):
+            self.add_page()
+        left, middle, top = self.l_margin, self.l_margin + _NAME_WIDTH / 2, self.get_y() + _ARROW_LENGTH
+        self.set_draw_color(*_BLUE)
+        self.set_fill_color(*_BLUE)
+        self.line(middle, top - (_ARROW_LENGTH if station.follows else 4), middle, top)
+        self.polygon([(middle - 1.4, top - 2.4), (middle + 1.4, top - 2.4), (middle, top)], style="F")
+        self.rect(left, top, _NAME_WIDTH, height, style="F")
+        self.rect(left, top, self.epw, height)
+        arrow, *rest = self._lines(station.arrow, self.epw - _NAME_WIDTH, _STATION_SIZE)
+        self._put(middle + 2, top - 5.2, self.epw - _NAME_WIDTH / 2 - 2, [f"{arrow} …" if rest else arrow], _GREY)
+        name = self._lines(station.name, _NAME_WIDTH, self._size, "B")
+        self._put(left, top + (height - len(name) * _LINE) / 2, _NAME_WIDTH, name, _WHITE, align="C")
+        left += _NAME_WIDTH
+        for title, width, lines in self._station_columns(station):
+            self.set_font(_FONT, "B", _STATION_SIZE)
+            self._put(left + 1.5, top + 2, width, [title], _BLUE)
+            self.set_font(_FONT, "", _STATION_SIZE)
+            self._put(left + 1.5, top + 2 + _LINE, width, lines, _INK)
+            left += width
+        self.set_fill_color(*_WHITE)
+        self.set_xy(self.l_margin, top + height)
+
+    def _put(
+        self, x: float, y: float, width: float, lines: Sequence[str], color: Sequence[int], *, align: str = "L"
+    ) -> None:
+        """Lines at a position, in the current font."""
+        self.set_text_color(*color)
+        self.set_xy(x, y)
+        self.multi_cell(width, _LINE, "\n".join(lines), align=align)
+
+    def _planner(self, planner: Planner) -> None:
+        if self.will_page_break(self.room_for(planner) - 15):
+            self.add_page()
+        first = self.l_margin + 16
+        width, top = (self.w - self.r_margin - first) / 31, self.get_y()
+        self.set_font(_FONT, "B", 6.5)
+        for day in range(31):
+            self._day(first + day * width, top, width, str(day + 1), _HEAD)
+        for name, days in planner.months:
+            top += _DAY_HEIGHT
+            self.set_font(_FONT, "B", 7.5)
+            self._day(self.l_margin, top, first - self.l_margin, name, _HEAD)
+            for day, marks in enumerate(days):
+                if marks is not None:
+                    self.set_font(_FONT, "B", 6.5 if len(marks) <= 2 else 13 / len(marks))
+                    self._day(first + day * width, top, width, marks, MARK_COLORS.get(marks[:1], _WHITE))
+        top += _DAY_HEIGHT + 2
+        for number, (mark, meaning) in enumerate(planner.legend):
+            x, y = self.l_margin + number % 3 * self.epw / 3, top + number // 3 * (_DAY_HEIGHT + 0.6)
+            self.set_font(_FONT, "B", 6.5)
+            self._day(x, y, width, mark, MARK_COLORS.get(mark, _WHITE))
+            self.set_font(_FONT, "", _STATION_SIZE)
+            self._put(x + width, y + 1, self.epw / 3 - width, [meaning], _INK)
+        self.set_fill_color(*_WHITE)
+        self.set_xy(self.l_margin, self.get_y() + 3)
+
+    def _day(self, x: float, y: float, width: float, text: str, color: Sequence[int]) -> None:
+        self.set_draw_color(*_BORDER)
+        self.set_fill_color(*color)
+        self.set_text_color(*_INK)
+        self.set_xy(x, y)
+        self._shape_for(text)
+        self.cell(width, _DAY_HEIGHT, text, border=1, align="C", fill=True)
 
     def _table(self, headers: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-        self.set_font(_FONT, size=_SIZE)
-        self.set_text_color(27, 31, 36)
-        self.set_draw_color(208, 215, 222)
+        self.set_font(_FONT, size=self._size)
+        self.set_text_color(*_INK)
+        self.set_draw_color(*_BORDER)
         lines = [[self.shown(cell) for cell in row] for row in rows]
         widths = self._widths([*([list(headers)] if headers else []), *lines], bold=bool(headers))
+        if self._is_prose:
+            room = self.epw - 0.01
+            widths = [each * room / sum(widths) for each in widths] if headers else [_NAME_WIDTH, room - _NAME_WIDTH]
         # Room for a pen.
         height = _SIGNATURE_PADDING if headers and headers[-1] == SIGNATURE else 0.6
         with self.table(
@@ -287,7 +429,7 @@ class _Pdf(FPDF):
             align="LEFT",
             text_align="LEFT",
             v_align="TOP",
-            line_height=_LINE,
+            line_height=self._line_height,
             padding=(height, _PADDING),
             first_row_as_headings=bool(headers),
             headings_style=FontFace(emphasis="BOLD", fill_color=_HEAD),
@@ -350,9 +492,9 @@ class _Pdf(FPDF):
 
     def _width(self, text: str, *, bold: bool) -> float:
         self._shape_for(text)
-        self.set_font(_FONT, "B" if bold else "", _SIZE)
+        self.set_font(_FONT, "B" if bold else "", self._size)
         width = self.get_string_width(text)
-        self.set_font(_FONT, size=_SIZE)
+        self.set_font(_FONT, size=self._size)
         return float(width)
 
     def _split(self, cells: Sequence[str], widths: Sequence[float]) -> Iterator[list[str]]:

@@ -204,7 +204,9 @@ def test_unauthorized_changes_and_unapproved_rules_are_on_the_agenda() -> None:
     )
     found = run(api(by_hand, calendar), "cab", "agenda").stdout
     assert "unauthorized modification" in found
-    assert "ReleaseCalendar payments/four-weekly: 0/2 cab\n    Train, cut off: -5bd 17:00" in found
+    assert (
+        "ReleaseCalendar payments/four-weekly: 0/2 cab\n    Cut-off: The cut-off is at 17:00, 5 business days" in found
+    )
     (rule,) = data(run(api(calendar), "cab", "agenda", "-o", "json"))["rules"]
     assert rule["differences"] == ['/train is added: {"cutOff": "-5bd 17:00"}']
 

@@ -103,5 +103,5 @@ def test_of_a_changed_list_only_the_entries_that_differ_are_shown() -> None:
     spec = api.objects["ReleaseCalendar", STACK, "main"]["spec"]
     api.objects["ReleaseCalendar", STACK, "main"]["spec"] = {**spec, "movedTrains": [first, second]}
     text = run(api, "rule", "approve", "lfcal/main", "--role", "cab", "-y").stdout
-    assert "Moved trains: also name: b, " in text
-    assert "name: a" not in text
+    assert "Train b enters production on January 7, 2027 at 09:00" in text
+    assert "Train a" not in text

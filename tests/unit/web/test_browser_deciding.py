@@ -32,7 +32,7 @@ def approvals(api: KubeApi, kind: str) -> list[tuple[str, str, str | None]]:
 
 def test_the_board_approves_rules_of_every_kind(api: KubeApi, opened: Open) -> None:
     page = opened("alice", "/cab", java_script_enabled=False)
-    expect(page.locator("#rules")).to_contain_text("Approvals of a normal change: 1 from cab instead of 2 from cab")
+    expect(page.locator("#rules")).to_contain_text("1 approval from role cab. Before: A normal change needs")
     for kind, (namespace, name, _) in RULES.items():
         page.get_by_role("link", name=f"Read and decide: {kind} {namespace}/{name}").click()
         page.get_by_role("button", name="Approve").click()
@@ -55,7 +55,7 @@ def test_a_rule_is_decided_only_in_the_version_that_was_shown(api: KubeApi, open
     api.put({**edited, "spec": {**edited["spec"], "retired": True}})
     page.get_by_role("button", name="Approve").click()
     expect(page.get_by_role("alert")).to_contain_text("The rule has changed since you read it")
-    expect(page.get_by_role("row", name="Retired")).to_contain_text("yes")
+    expect(page.get_by_role("row", name="Retirement")).to_contain_text("It is retired")
     assert approvals(api, "Environment") == []
     assert all("409" in message for message in said)
     said.clear()

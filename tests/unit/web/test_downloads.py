@@ -40,6 +40,20 @@ async def test_the_chain_of_custody_says_in_the_file_that_nothing_was_checked(op
     )
 
 
+async def test_the_audit_page_offers_the_process_as_files(opened: Open) -> None:
+    vera = await opened("vera")
+    page = await (await vera.get(f"{BASE}/audit")).text()
+    for form in ("html", "md"):
+        assert f"{BASE}/audit/process.{form}?" in page
+        answer = await vera.get(f"{BASE}/audit/process.{form}?stack=payments")
+        assert (answer.content_disposition.type, answer.content_disposition.filename[-3:]) == (
+            "attachment",
+            f".{form}"[-3:],
+        )
+        assert "releases of the stack payments reach production" in await answer.text()
+    assert (await vera.get(f"{BASE}/audit/process.exe")).status == 404
+
+
 async def test_the_pack_can_be_verified(opened: Open, tmp_path) -> None:
     (tmp_path / "pack").write_bytes(await (await (await opened("vera")).get(f"{BASE}/audit/pack.tar.gz")).read())
     files = read(tmp_path / "pack")
@@ -52,6 +66,7 @@ async def test_the_pack_can_be_verified(opened: Open, tmp_path) -> None:
     [
         ("/audit/overview.pdf?quarter=2026-Q4", "2026-Q4"),
         ("/cab/minutes.pdf?day=2026-12-01", "Secretary"),
+        ("/audit/process.pdf", "Chair of the change"),
         ("/changes/payments/chg-1042/record.pdf", "Refund limits for customers"),
     ],
 )

@@ -17,16 +17,20 @@ from tests.unit.web.test_pages import CHANGE, SIGN_OFF, decide, text
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ({}, {"autoPromote": False}, ["Releases arrive automatically: no"]),
-        ({"promotesFrom": ["uat"]}, {"promotesFrom": []}, ["Releases come from: none instead of uat"]),
-        ({"entry": {"branches": ["main"]}}, {}, ["Entry, branches: no longer main"]),
+        ({}, {"autoPromote": False}, ["Start: Somebody has to ask for the promotion."]),
+        (
+            {"promotesFrom": ["uat"]},
+            {"promotesFrom": []},
+            ["Order: A release need not pass another one first. Before: A release must have passed uat."],
+        ),
+        ({"entry": {"branches": ["main"]}}, {}, ["Source, removed: It must be built from branch main."]),
         ({}, {"drift": {}}, ["Drift: set, with its defaults"]),
         ({"values": {"maxConn": 1}}, {"values": {"maxConn": True}}, ["Values, maxConn: true instead of 1"]),
         ({"values": {"on": "true"}}, {"values": {"on": True}}, ['Values, on: true instead of "true"']),
         (
             {"exit": {"signOffs": [{"role": "qa", "count": 1}, {"role": "business", "count": 1}]}},
             {"exit": {"signOffs": [{"role": "qa", "count": 1}]}},
-            ["Sign-offs: no longer 1 from business"],
+            ["Sign-offs, removed: To move on, the release needs 1 sign-off from role business."],
         ),
     ],
 )
@@ -41,8 +45,9 @@ def test_the_entries_of_a_list_that_stay_are_shown_in_both_versions() -> None:
     manifest = rule("Environment", approvedSpec=json.dumps({"tier": "UAT", "exit": {"signOffs": [qa]}}))
     edited = Environment.model_validate({**manifest, "spec": {"tier": "UAT", "exit": {"signOffs": [qa, business]}}})
     (setting,) = changed_settings(edited)
-    assert (setting.old, setting.new) == (("1 from qa",), ("1 from qa", "1 from business"))
-    assert str(setting) == "Sign-offs: also 1 from business"
+    by_qa, by_business = (f"To move on, the release needs 1 sign-off from role {role}." for role in ("qa", "business"))
+    assert (setting.old, setting.new) == ((by_qa,), (by_qa, by_business))
+    assert str(setting) == f"Sign-offs: {by_business}"
 
 
 async def test_no_approval_is_offered_that_the_api_server_would_refuse(api: KubeApi, opened: Open) -> None:
@@ -111,5 +116,5 @@ async def test_the_page_of_an_edited_rule_shows_both_versions(api: KubeApi, open
     api.put(rule("Environment", inForce={"generation": 1, "planDigest": digest("production 1")}))
     page = await (await (await opened("alice")).get(BASE + path_of("Environment"))).text()
     assert "Version 1 stays in force until version 2 is approved." in page
-    assert '"In force">2 from cab' in page
-    assert '"This version"><strong>1 from cab' in page
+    assert '"In force"><strong>A normal change needs a risk assessment and 2 approvals from role cab.' in page
+    assert '"This version"><strong>A normal change needs a risk assessment and 1 approval from role cab.' in page

@@ -65,7 +65,7 @@ async def test_a_new_holiday_stops_neither_an_emergency_nor_its_rollback(company
     assert _audited_calendar(company) == (1, "in force; version 2 was not approved")
     shown = company.read("env", "show", "production").stderr
     assert "version 1 stays in force until version 2 is approved" in shown
-    assert "2027-12-24" in shown
+    assert "December 24, 2027" in shown
     assert company.waiting_rules() == {f"ReleaseCalendar {ROOT}/releases"}
 
     await company.approve_rules()

@@ -115,10 +115,12 @@ def deliver(
     *,
     period: str | None = None,
     signatures: Sequence[str] = SIGNATURES,
+    is_offline: bool = False,
 ) -> None:
     """Write the document to a file, or print it. The format follows from the file name if it is not given.
 
-    Without a file, ``-o json`` and ``-o yaml`` print its data. Raises CliError.
+    Without a file, ``-o json`` and ``-o yaml`` print its data. With ``is_offline``, no cluster is asked who the
+    user is. Raises CliError.
     """
     target, as_data = delivery.target, app.as_data and delivery.target is None and delivery.form is None
     form = delivery.form or _by_name(target)
@@ -130,7 +132,7 @@ def deliver(
             organization=delivery.organization,
             owner=delivery.owner,
             period=period,
-            prepared_by=_reader(app),
+            prepared_by=None if is_offline else _reader(app),
             signatures=signatures,
         )
     if as_data:

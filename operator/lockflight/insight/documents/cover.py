@@ -74,7 +74,7 @@ def with_cover(  # noqa: PLR0913
             "which can be verified on any computer (lockflight audit verify-pack)."
         ),
     )
-    sections = [part for part in (guide, *document.sections) if part is not None]
+    sections = [*([] if guide is None or document.is_prose else [guide]), *document.sections]
     if signatures:
         rows = tuple((role, _LINE, _LINE, _LINE) for role in signatures)
         lines = Section("Signatures", (Table(("Role", "Name", "Date", SIGNATURE), rows),))

@@ -58,7 +58,53 @@ class Listed:
     items: tuple[str, ...]
 
 
-Block = Facts | Table | Paragraph | Listed
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Heading:
+    """A heading inside a section."""
+
+    text: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Station:
+    """A box in the picture of a flow, with what goes in and what comes out."""
+
+    name: str
+    inputs: tuple[str, ...]
+    outputs: tuple[str, ...]
+    arrow: str
+    """The words on the arrow that leads to it."""
+    follows: bool
+    """Whether that arrow starts at the box before."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Flow:
+    """A picture of stations, from top to bottom."""
+
+    stations: tuple[Station, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Planner:
+    """A calendar with a row for each month, and a column for each of 31 days."""
+
+    months: tuple[tuple[str, tuple[str | None, ...]], ...]
+    """The name of each month, and the marks of each day; None if the day is not in the period."""
+    legend: tuple[tuple[str, str], ...]
+    """The marks and their meanings. The first mark of a day gives it its color."""
+
+
+MARK_COLORS: Final = {
+    "F": (248, 208, 208),
+    "P": (178, 224, 190),
+    "U": (196, 219, 245),
+    "C": (253, 230, 168),
+    "·": (232, 235, 238),
+}
+"""For the marks of a Planner."""
+
+Block = Facts | Table | Paragraph | Listed | Heading | Flow | Planner
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +124,8 @@ class Document:
     sections: tuple[Section, ...]
     cover: Facts | None = None
     """What the cover says, beside title and subtitle; None: there is no cover."""
+    is_prose: bool = field(default=False, kw_only=True)
+    """It is read from the beginning, and explains itself: upright pages, larger type, and no guide to records."""
 
     def data(self) -> dict[str, Any]:
         """The document as data for JSON and YAML."""
@@ -85,8 +133,14 @@ class Document:
             "title": self.title,
             "subtitle": self.subtitle,
             **({"cover": dict(self.cover.rows)} if self.cover else {}),
-            "sections": [{"title": s.title, "blocks": [_block(b) for b in s.blocks]} for s in self.sections],
+            "sections": [{"title": s.title, "blocks": list(map(self._data_of, s.blocks))} for s in self.sections],
         }
+
+    def _data_of(self, block: Block) -> dict[str, Any]:
+        if self.is_prose and isinstance(block, Facts):
+            # Their names are wording, so they are no keys.
+            return {"clauses": [{"subject": name, "text": value} for name, value in block.rows]}
+        return _block(block)
 
 
 def _block(block: Block) -> dict[str, Any]:
@@ -99,6 +153,23 @@ def _block(block: Block) -> dict[str, Any]:
             return {"text": text}
         case Listed(items):
             return {"items": list(items)}
+        case Heading() | Flow() | Planner():
+            return _figure(block)
+
+
+def _figure(block: Heading | Flow | Planner) -> dict[str, Any]:
+    if isinstance(block, Heading):
+        return {"heading": block.text}
+    if isinstance(block, Planner):
+        return {
+            "months": [{"name": name, "days": list(days)} for name, days in block.months],
+            "legend": [{"mark": mark, "meaning": meaning} for mark, meaning in block.legend],
+        }
+    stations = [
+        {"name": each.name, "arrow": each.arrow, "inputs": list(each.inputs), "outputs": list(each.outputs)}
+        for each in block.stations
+    ]
+    return {"flow": stations}
 
 
 class Instant(str):
@@ -192,6 +263,8 @@ def _changed(block: Block, text_of: Callable[[str], str]) -> Block:
             return Paragraph(text_of(words))
         case Listed(items):
             return Listed(tuple(map(text_of, items)))
+        case _:
+            return block
 
 
 def _size(block: Facts | Listed) -> int:

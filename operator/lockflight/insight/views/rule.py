@@ -1,21 +1,23 @@
 """A rule for those who approve it: what would change compared with the approved version, in words."""
 
 import json
-import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final, get_args
 
 from pydantic import BaseModel
 
 from lockflight.api import reasons
 from lockflight.api.changerequest import Approval
-from lockflight.api.common import find
+from lockflight.api.common import Schema, find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.kinds import Rule
 from lockflight.api.standardchange import StandardChange
+from lockflight.insight.documents.model import clean
+from lockflight.insight.strategy.rules import describe, is_left_out
+from lockflight.insight.strategy.words import spelled_out
 
 NOT_SET: Final = "not set"
 _ABSENT: Final = object()
@@ -26,39 +28,9 @@ _KINDS: Final = {
     "StandardChange": "Standard change",
     "ChangeSystem": "Ticket system",
 }
-_LABELS: Final = {
-    "autoPromote": "Releases arrive automatically",
-    "cab.meetings": "Meetings of the board",
-    "cab.minLeadTime": "Time between raising a change and its start",
-    "calendarRef.name": "Calendar",
-    "changeControl.changeSystemRef.name": "Ticket system",
-    "changeControl.emergency.approvals": "Approvals of an emergency",
-    "changeControl.emergency.bypass": "Checks that an emergency may skip",
-    "changeControl.emergency.ratify": "Ratifications of an emergency",
-    "changeControl.normal.approvals": "Approvals of a normal change",
-    "changeControl.standard.catalog": "Approvals of a standard change's pattern",
-    "entry.evidence": "Evidence that a release needs",
-    "entry.requireWindow": "Only during a change window",
-    "exit.signOffs": "Sign-offs",
-    "exit.verification": "Checks after a deployment",
-    "governance.approvals": "Approvals of the rules themselves",
-    "lift.reason": "Lifted, because",
-    "override.approvals": "Approvals of an exception",
-    "pattern.applications": "Applications",
-    "pattern.environments": "Environments",
-    "pattern.kinds": "Kinds of objects that may change",
-    "pattern.maxRisk": "Highest risk",
-    "pattern.mayChange": "Values that may change",
-    "pattern.versionBump": "Largest step in the version",
-    "maxUses": "Most uses",
-    "promotesFrom": "Releases come from",
-    "secretRef.name": "Secret with the login",
-    "securityImpact": "Impact on security",
-    "soak": "Time that a release has to run before it comes here",
-    "url": "Address",
-}
-"""By path. Other settings are named after their fields."""
-_VERBATIM: Final = frozenset({"values", "extraFields"})
+_CHART_VALUES: Final = ("identities", "gitServers", "metricsServers")
+"""What the approval of a baseline covers besides its spec."""
+_VERBATIM: Final = frozenset({"values", "extraFields", "template"})
 """Fields whose content is the user's own data."""
 
 _Path = tuple[str, ...]
@@ -73,13 +45,34 @@ class Setting:
     new: tuple[str, ...]
     meaning: str = ""
     """From the reference. It also says what applies if it is not set."""
+    is_sentence: bool = field(default=False, kw_only=True)
+    """Its lines are those of the process document."""
+
+    @property
+    def _kept(self) -> set[str]:
+        """The lines that stay, unless only their order or number changes."""
+        return set(self.old) & set(self.new) if set(self.old) != set(self.new) else set()
+
+    @property
+    def removed(self) -> tuple[str, ...]:
+        """The lines of ``old`` that do not stay."""
+        return tuple(line for line in self.old if line not in self._kept)
+
+    @property
+    def added(self) -> tuple[str, ...]:
+        """The lines of ``new`` that are new."""
+        return tuple(line for line in self.new if line not in self._kept)
 
     def __str__(self) -> str:
         """The difference on one line, without the entries that stay."""
-        kept = set(self.old) & set(self.new) if set(self.old) != set(self.new) else set()
-        old, new = ("; ".join(line for line in lines if line not in kept) for lines in (self.old, self.new))
+        if self.is_sentence:
+            old, new = " ".join(self.removed), " ".join(self.added)
+            if old and new:
+                return f"{self.label}: {new} Before: {old}"
+            return f"{self.label}: {new}" if new else f"{self.label}, removed: {old}"
+        old, new = "; ".join(self.removed), "; ".join(self.added)
         if not old:
-            return f"{self.label}: also {new}" if kept else f"{self.label}: {new}"
+            return f"{self.label}: also {new}" if self._kept else f"{self.label}: {new}"
         return f"{self.label}: {new} instead of {old}" if new else f"{self.label}: no longer {old}"
 
 
@@ -126,17 +119,110 @@ def _effect_of_governance(rule: Rule) -> str:
 
 
 def changed_settings(rule: Rule) -> list[Setting]:
-    """What differs from the last approved version; everything if there is none."""
+    """What differs from the last approved version; everything if there is none.
+
+    First come the sentences of the process document, and then, as it is written, each difference that they do not show.
+    """
     # What an approval would cover. For a baseline, that is more than its spec.
     from lockflight.policy.gates.rules import last_approved_spec
 
     content = last_approved_spec(rule, None, approved=True, digest=rule.status.plan_digest)
     old, new = json.loads(rule.status.approved_spec or "{}"), json.loads(content or "{}")
-    order = list(as_written(rule).spec.dump())
-    differences = sorted(
-        _differences(old, new, ()), key=lambda each: order.index(each[0][0]) if each[0][0] in order else len(order)
+    model = type(rule.spec)
+    old_spec, new_spec = _parsed(model, old), _parsed(model, new)
+    if new_spec is None or (old and old_spec is None):
+        return [_setting(model, *each) for each in _differences(old, new, ())]
+    before, after = _sentences(old_spec) if old_spec else {}, _sentences(new_spec)
+    said = [
+        Setting(subject, before.get(subject, ()), after.get(subject, ()), is_sentence=True)
+        for subject in {**after, **before}
+        if before.get(subject) != after.get(subject)
+    ]
+
+    def is_unsaid(path: _Path, value: Any) -> bool:
+        if is_left_out(model, path):
+            return False
+        if not said:
+            return True
+        undone = _parsed(model, _with(new, path, value))
+        if undone is None or _sentences(undone) != after:
+            return False
+        # Writing out a default changes nothing, except where it replaces what would be inherited.
+        return isinstance(rule, Environment) or undone.dump() != new_spec.dump()
+
+    unsaid = [each for each in _single_differences(old, new) if is_unsaid(*each[:2])]
+    left_out = _differences(_left_out(model, old, ()), _left_out(model, new, ()), ())
+    return [*said, *(_setting(model, *each) for each in (*unsaid, *left_out))]
+
+
+def describe_settings(rule: Rule) -> Iterator[str]:
+    """``changed_settings`` as lines for a terminal."""
+    is_first, settings = rule.status.approved_spec is None, changed_settings(rule)
+    if not settings:
+        yield "its own settings are those that were approved last"
+        return
+    yield "no version has been approved yet; it says:" if is_first else "changed since the last approved version:"
+    for setting in settings:
+        if is_first or not setting.is_sentence:
+            yield f"  {setting}"
+            continue
+        yield f"  {setting.label}"
+        yield from (f"    before: {line}" for line in setting.removed or (() if setting.old else (NOT_SET,)))
+        yield from (f"    after:  {line}" for line in setting.added or (() if setting.new else (NOT_SET,)))
+
+
+def _parsed(model: type[Schema], content: Mapping[str, Any]) -> Schema | None:
+    """None if this version of Lockflight cannot read the content."""
+    try:
+        return model.model_validate({key: value for key, value in content.items() if key not in _CHART_VALUES})
+    except ValueError:
+        return None
+
+
+def _sentences(spec: Schema) -> dict[str, tuple[str, ...]]:
+    """By subject."""
+    sentences: dict[str, tuple[str, ...]] = {}
+    for statement in describe(spec):
+        sentences[statement.subject] = (*sentences.get(statement.subject, ()), clean(statement.text))
+    return sentences
+
+
+def _single_differences(old: Any, new: Any, path: _Path = ()) -> Iterator[tuple[_Path, Any, Any]]:
+    """Like ``_differences``, but also inside the entries of lists that have the same length."""
+    for place, before, after in _differences(old, new, path):
+        are_lists = isinstance(before, list) and isinstance(after, list) and len(before) == len(after)
+        if are_lists and all(isinstance(each, Mapping) for each in (*before, *after)):
+            for index, pair in enumerate(zip(before, after, strict=True)):
+                yield from _single_differences(*pair, (*place, str(index)))
+        else:
+            yield place, before, after
+
+
+def _with(content: Any, path: _Path, value: Any) -> Any:
+    """A copy with another value at ``path``, or without any."""
+    if not path:
+        return value
+    if isinstance(content, list):
+        return [_with(each, path[1:], value) if str(index) == path[0] else each for index, each in enumerate(content)]
+    changed = {**content, path[0]: _with(content.get(path[0], {}), path[1:], value)}
+    return {key: each for key, each in changed.items() if each is not _ABSENT}
+
+
+def _left_out(model: type[BaseModel], content: Any, path: _Path) -> Any:
+    """Only the fields that have no sentence. The entries of lists are under their names."""
+    if is_left_out(model, path):
+        return content
+    if isinstance(content, list):
+        names = [str(each.get("name")) for each in content if isinstance(each, Mapping)]
+        keys = names if len(set(names)) == len(content) else map(str, range(len(content)))
+        content = dict(zip(keys, content, strict=True))
+    parts = (
+        {key: _left_out(model, each, (*path, key)) for key, each in content.items()}
+        if isinstance(content, Mapping)
+        else {}
     )
-    return [_setting(type(rule.spec), *each) for each in differences]
+    kept = {key: each for key, each in parts.items() if each is not _ABSENT}
+    return kept if kept or not path else _ABSENT
 
 
 def _differences(old: Any, new: Any, path: _Path) -> Iterator[tuple[_Path, Any, Any]]:
@@ -150,7 +236,8 @@ def _differences(old: Any, new: Any, path: _Path) -> Iterator[tuple[_Path, Any, 
 
 
 def _setting(spec: type[BaseModel], path: _Path, old: Any, new: Any) -> Setting:
-    is_verbatim = not _VERBATIM.isdisjoint(path[:-1])
+    looks_the_same = clean(_lines(old, is_verbatim=False)) == clean(_lines(new, is_verbatim=False))
+    is_verbatim = looks_the_same or not _VERBATIM.isdisjoint(path[:-1])
     before, after = _lines(old, is_verbatim=is_verbatim), _lines(new, is_verbatim=is_verbatim)
     return Setting(_label(path), tuple(before), tuple(after), "" if is_verbatim else _meaning(spec, path))
 
@@ -174,7 +261,7 @@ def _words(value: Any) -> str:
     if value.keys() == {"role", "count"}:
         return f"{value['count']} from {value['role']}"
     keys = sorted(value, key=lambda key: key != "name")
-    return ", ".join(f"{_spelled_out(key)}: {_nested(value[key])}" for key in keys) or "set, with its defaults"
+    return ", ".join(f"{spelled_out(key)}: {_nested(value[key])}" for key in keys) or "set, with its defaults"
 
 
 def _nested(value: Any) -> str:
@@ -183,24 +270,18 @@ def _nested(value: Any) -> str:
 
 
 def _label(path: _Path) -> str:
-    if label := _LABELS.get(".".join(path)):
-        return label
     # Below values and applications, the keys are names that people chose.
     own = next((index + 1 for index, step in enumerate(path) if step in {*_VERBATIM, "applications"}), len(path))
-    label = ", ".join(map(_spelled_out, path[:own])).capitalize()
+    label = ", ".join(map(spelled_out, path[:own])).capitalize()
     return f"{label}, {'.'.join(path[own:])}" if path[own:] else label
-
-
-def _spelled_out(field: str) -> str:
-    return re.sub(r"(?<=[a-z])(?=[A-Z])", " ", field).lower()
 
 
 def _meaning(model: type[BaseModel] | None, path: Sequence[str]) -> str:
     fields = model.model_fields.items() if model else ()
-    field = next((info for name, info in fields if (info.alias or name) == path[0]), None)
-    if field is None:
+    info = next((each for name, each in fields if (each.alias or name) == path[0]), None)
+    if info is None:
         return ""
-    return _meaning(next(_models(field.annotation), None), path[1:]) if path[1:] else field.description or ""
+    return _meaning(next(_models(info.annotation), None), path[1:]) if path[1:] else info.description or ""
 
 
 def _models(annotation: Any) -> Iterator[type[BaseModel]]:

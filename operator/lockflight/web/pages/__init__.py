@@ -62,6 +62,7 @@ PAGES: Final = (
     ("GET", "/audit/changes.csv", "downloads.changes"),
     ("GET", "/audit/custody.csv", "downloads.custody"),
     ("GET", "/audit/overview.pdf", "downloads.overview"),
+    ("GET", "/audit/process.{format}", "downloads.process"),
     ("GET", "/audit/pack.tar.gz", "downloads.pack"),
     ("GET", "/cab/minutes.pdf", "downloads.minutes"),
     ("GET", "/changes/{stack}/{name}/record.pdf", "downloads.change_record"),

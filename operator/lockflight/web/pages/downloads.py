@@ -11,17 +11,21 @@ from lockflight.api.common import Tier
 from lockflight.insight.documents.cover import with_cover
 from lockflight.insight.documents.environment import period_text
 from lockflight.insight.documents.model import Document, Table
+from lockflight.insight.strategy.document import PERIOD, SIGNATURES
 from lockflight.operations import reports
 from lockflight.operations.packs import evidence_pack, pack_of_period, tar_archive
+from lockflight.operations.strategy import process_document
 from lockflight.web.pages.cab import minutes_of
 from lockflight.web.session import PageSession
 from lockflight.web.trail import Query, named_stacks, read_query
 from lockflight.web.visit import Visit
+from lockflight.writers import html, markdown
 
 MAX_PDF_ROWS: Final = 2000
 """Rows of all tables. The processor that sets them also serves everybody's pages."""
 _UTC: Final = ZoneInfo("UTC")
 _PDF: Final = "application/pdf"
+_CONTENT_TYPES: Final = {"pdf": _PDF, "html": "text/html", "md": "text/markdown"}
 _PRODUCTION: Final = {"tier": Tier.PRODUCTION.value}
 
 
@@ -111,6 +115,22 @@ async def change_record(visit: Visit) -> web.Response:
         return f"change-{name}.pdf", _pdf(app, document, zone, None, reports.CHANGE_SIGNATURES, instead)
 
     return await _file(visit, stack, _PDF, make)
+
+
+async def process(visit: Visit) -> web.Response:
+    """``/audit/process.{format}``: what ``lockflight report process`` writes, for the named or all visible stacks."""
+    form, stacks = visit.request.match_info["format"], named_stacks(visit) or await visit.stacks()
+    if form not in _CONTENT_TYPES:
+        raise web.HTTPNotFound(text=f"The process comes as {', '.join(_CONTENT_TYPES)}.")
+
+    def make(app: PageSession) -> tuple[str, bytes]:
+        document, zone = process_document(app, stacks)
+        name = f"process-{app.now().astimezone(zone):%Y-%m-%d}.{form}"
+        if form == "pdf":
+            return name, _pdf(app, document, zone, PERIOD, SIGNATURES, "Choose one stack, or use the command line.")
+        return name, (html if form == "html" else markdown).write(document).encode()
+
+    return await _file(visit, None, _CONTENT_TYPES[form], make)
 
 
 def _pdf(

@@ -1,0 +1,1 @@
+"""The rules in sentences: for the document of the release process, and for those who approve a rule."""

@@ -1,0 +1,211 @@
+"""The environments of all stacks as the gates see them, and the picture of their flow."""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from lockflight.api.common import ChangeType, Tier, parse_duration
+from lockflight.api.environment import ChangeControl, EnvironmentSpec, Independence, Require
+from lockflight.api.environment_rules import AccessLevel, Ratify
+from lockflight.api.routes import RouteKind
+from lockflight.insight.documents.model import Flow, Station, clean
+from lockflight.insight.process.rules import Stage
+from lockflight.insight.strategy.calendars import describe_start
+from lockflight.insight.strategy.environments import describe_environment
+from lockflight.insight.strategy.words import Statement, Topic, duration, people, series, statements
+from lockflight.policy.access.ladder import HIGHEST_LEVEL
+from lockflight.policy.approvals.evidence import required_evidence
+from lockflight.policy.approvals.train_window import DEFAULT_VALID_FOR
+from lockflight.policy.changes.standard import DEFAULT_SUSPEND_AFTER
+from lockflight.policy.environments.effective import DEFAULT_ATTEMPTS, accepted_change_types
+from lockflight.policy.environments.settings import DEFAULT_RATIFY_WITHIN, DEFAULT_REVIEW_WITHIN, DEFAULT_SEVERITIES
+
+ANY_STACK: Final = "STACK"
+"""Stands for the name of each stack, in a sentence that is otherwise the same for several."""
+NOT_ACCEPTED: Final = "Not accepted"
+_TOPICS: Final = {
+    ChangeType.NORMAL: Topic.NORMAL,
+    ChangeType.STANDARD: Topic.STANDARD,
+    ChangeType.EMERGENCY: Topic.EMERGENCY,
+}
+
+
+def enforced_spec(stage: Stage) -> EnvironmentSpec:
+    """The rules of an environment with all defaults, and without what no gate looks at there."""
+    effective = stage.effective
+    spec = effective.spec.with_fields(promotes_from=effective.promotes_from)
+    if effective.baseline is not None and effective.baseline.spec.hold is not None:
+        spec = spec.with_fields(hold=effective.baseline.spec.hold)
+    if not (effective.promotes_from and spec.soak and parse_duration(spec.soak)):
+        spec = spec.with_fields(soak=None, soak_metrics=None)
+    if spec.tier is Tier.LOCAL:
+        unchecked = (
+            "promotes_from",
+            "require",
+            "soak",
+            "soak_metrics",
+            "entry",
+            "calendar_ref",
+            "change_control",
+            "drift",
+        )
+        return spec.with_fields(**dict.fromkeys(unchecked))
+    if spec.entry is not None:
+        entry = spec.entry
+        # What asks for nothing is not worth a sentence.
+        empty = (name for name in ("evidence", "waivable", "signed", "tagged_only") if not getattr(entry, name))
+        entry = entry.with_fields(**dict.fromkeys(empty), fix_branches=entry.fix_branches if entry.branches else None)
+        spec = spec.with_fields(entry=entry)
+    return spec.with_fields(change_control=_with_defaults(spec.change_control) if spec.change_control else None)
+
+
+def _with_defaults(control: ChangeControl) -> ChangeControl:
+    normal, standard, emergency = control.normal, control.standard, control.emergency
+    if normal:
+        normal = normal.with_fields(valid_for=normal.valid_for or DEFAULT_VALID_FOR)
+    if standard:
+        standard = standard.with_fields(suspend_after_failures=standard.suspend_after_failures or DEFAULT_SUSPEND_AFTER)
+    if emergency:
+        ratify = emergency.ratify or Ratify()
+        emergency = emergency.with_fields(
+            severities=emergency.severities or DEFAULT_SEVERITIES,
+            bypass=emergency.bypass or (),
+            ratify=ratify.with_fields(
+                approvals=ratify.approvals or (normal.approvals if normal else None),
+                within=ratify.within or DEFAULT_RATIFY_WITHIN,
+            ),
+            review_within=emergency.review_within or DEFAULT_REVIEW_WITHIN,
+        )
+    return control.with_fields(
+        normal=normal,
+        standard=standard,
+        emergency=emergency,
+        attempts=control.attempts or DEFAULT_ATTEMPTS,
+        independence=control.independence or Independence.PERSON,
+    )
+
+
+def describe_stage(stage: Stage) -> Iterator[Statement]:
+    """What the rules of an environment say, and what follows from its tier, or from what they leave out."""
+    spec = enforced_spec(stage)
+    yield from describe_environment(spec)
+    if spec.tier is Tier.LOCAL:
+        text = "It takes any build, and passing it counts for nothing."
+        yield Statement(topic=Topic.ENTRY, subject="Order", text=text)
+    elif (limit := HIGHEST_LEVEL[spec.tier]) is not AccessLevel.ADMIN:
+        text = (
+            f"Releases stop while anybody has more than level {limit}, or more than in the environment before. Only "
+            "declared staff and the cluster's own programs are exempt."
+        )
+        yield Statement(topic=Topic.PLACE, subject="Limit on access", text=text)
+    for kind, topic in _TOPICS.items() if spec.change_control else ():
+        if spec.change_control and kind in accepted_change_types(spec.change_control):
+            yield from statements(topic, (("Start", text) for text in _start(stage, kind)))
+        else:
+            yield Statement(topic=topic, subject=NOT_ACCEPTED, text="Changes of this type are not accepted.")
+
+
+def _start(stage: Stage, kind: ChangeType) -> Iterator[str]:
+    if stage.calendar is None:
+        return
+    if _has_trains(stage) and kind is ChangeType.NORMAL:
+        yield "It goes with the train of its release."
+    elif _has_trains(stage) and kind is ChangeType.STANDARD:
+        routes = stage.effective.spec.routes
+        has_route = routes is not None and RouteKind.STANDARD in routes.enabled
+        yield "It needs no train." if has_route else "It needs no train here, but its release waits for one in UAT."
+    yield from describe_start(stage.calendar.spec, kind)
+
+
+def _has_trains(stage: Stage) -> bool:
+    is_late_tier = stage.effective.spec.tier.rank >= Tier.UAT.rank
+    return is_late_tier and stage.calendar is not None and stage.calendar.spec.sprint is not None
+
+
+def common_facts(by_stack: Mapping[str, Sequence[Statement]], topics: Sequence[Topic]) -> Iterator[tuple[str, str]]:
+    """Each subject with its sentences: once if the stacks agree, and otherwise with the names of the stacks."""
+    texts: dict[str, dict[str, str]] = {}
+    for topic in topics:
+        for stack, said in by_stack.items():
+            for statement in (each for each in said if each.topic is topic):
+                of_subject = texts.setdefault(statement.subject, {})
+                of_subject[stack] = f"{of_subject.get(stack, '')} {statement.text}".lstrip()
+    for subject, by_name in texts.items():
+        for text, stacks in _variants(by_name).items():
+            if len(stacks) == len(by_stack):
+                yield subject, text
+            else:
+                yield (f"{subject} ({stacks[0]})", text) if len(stacks) == 1 else _of_several(subject, stacks, text)
+
+
+def _of_several(subject: str, stacks: Sequence[str], text: str) -> tuple[str, str]:
+    return f"{subject} ({stacks[0]} and {len(stacks) - 1} more)", f"In {series(stacks)}: {text}"
+
+
+def _variants(texts: Mapping[str, str]) -> dict[str, list[str]]:
+    """The stacks that have each text. Texts that differ only in the name of their stack are one."""
+    exact: dict[str, list[str]] = {}
+    for stack, text in texts.items():
+        exact.setdefault(text, []).append(stack)
+    general: dict[str, list[str]] = {}
+    for text, (stack, *others) in exact.items():
+        pattern = text if others else re.sub(rf"(?<![a-z0-9]){re.escape(stack)}(?![a-z0-9])", ANY_STACK, text)
+        general.setdefault(pattern, []).extend([stack, *others])
+    return {text if len(stacks) > 1 else texts[stacks[0]]: stacks for text, stacks in general.items()}
+
+
+def in_order(stages: Sequence[Stage]) -> list[Stage]:
+    """The environments of one stack, each after those that a release must have passed."""
+    left = sorted(stages, key=lambda each: (each.effective.spec.tier.rank, each.effective.name))
+    ordered = []
+    while left:
+        waiting = {each.effective.name for each in left}
+        ordered.append(next((each for each in left if waiting.isdisjoint(each.effective.promotes_from)), left[0]))
+        left.remove(ordered[-1])
+    return ordered
+
+
+def flow_of(stages: Sequence[Stage]) -> Flow:
+    """The picture of a stack, without the environments that are on no way to production."""
+    stations, previous = [], None
+    for stage in in_order(stages):
+        spec, upstream = enforced_spec(stage), stage.effective.promotes_from
+        if spec.tier is Tier.LOCAL or spec.retired:
+            continue
+        source = (
+            f"from {series(upstream, 'or' if spec.require is Require.ANY else 'and')}" if upstream else "a new release"
+        )
+        station = Station(
+            name=clean(stage.effective.name),
+            inputs=tuple(map(clean, _inputs(stage, spec))) or ("nothing further",),
+            outputs=tuple(map(clean, _outputs(spec))),
+            arrow=clean(f"{source}, {'automatically' if spec.auto_promote else 'when somebody promotes it'}"),
+            follows=previous in upstream,
+        )
+        stations.append(station)
+        previous = stage.effective.name
+    return Flow(stations=tuple(stations))
+
+
+def _inputs(stage: Stage, spec: EnvironmentSpec) -> Iterator[str]:
+    if entry := spec.entry:
+        source = f" of {series(entry.branches, 'or')}" if entry.branches else ""
+        yield from [f"a {'tagged ' if entry.tagged_only else ''}build{source}"] if source or entry.tagged_only else ()
+        yield from [f"passed: {', '.join(required_evidence(spec))}"] if required_evidence(spec) else ()
+        yield from ["signed charts and images"] if entry.artifacts else ()
+        yield from ["a recent scan of its images"] if entry.scan else ()
+    if spec.soak:
+        yield f"{duration(spec.soak)} of running in the environment before"
+    if _has_trains(stage):
+        yield "its train is due"
+    if spec.change_control:
+        types = sorted((each.lower() for each in accepted_change_types(spec.change_control)), key="normal".__ne__)
+        yield f"an approved change: {series(types, 'or')}"
+    yield "no freeze"
+
+
+def _outputs(spec: EnvironmentSpec) -> Iterator[str]:
+    yield "deployed and ready"
+    checks = [each.name for each in (spec.exit.verification if spec.exit else ()) if not each.ignores_failure]
+    yield from [f"passed: {', '.join(checks)}"] if checks else ()
+    yield from (people([need], "sign-off") for need in (spec.exit.sign_offs if spec.exit else ()))

@@ -1,0 +1,179 @@
+"""The rules in sentences: every field has one, or is left out on purpose, and approvers see every edit."""
+
+import json
+from datetime import UTC, datetime
+from functools import cache
+from itertools import islice
+
+import pytest
+
+from lockflight.insight.documents.model import clean
+from lockflight.insight.process.rules import Process
+from lockflight.insight.strategy.document import strategy_document
+from lockflight.insight.strategy.rules import LEFT_OUT, describe, is_left_out
+from lockflight.insight.strategy.words import duration, offset, recurrence
+from lockflight.insight.views.rule import changed_settings, describe_settings
+from lockflight.writers import html, markdown, pdf
+from tests.unit.cli.reading import html_tags, pdf_text, squeezed
+from tests.unit.insight.every_field import MODELS, SPECS, choices, edits_of, examples, fields, spec_model
+
+NOW = datetime(2027, 1, 11, tzinfo=UTC)
+ROOT = "lockflight-system"
+
+
+def _rule(kind, spec, name="releases", namespace=ROOT, approved=None):
+    metadata = {"name": name, "namespace": namespace, "uid": f"{kind}/{namespace}/{name}", "generation": 1}
+    status = {} if approved is None else {"approvedSpec": json.dumps(approved)}
+    return MODELS[kind].model_validate({"metadata": metadata, "spec": spec, "status": status})
+
+
+@pytest.mark.parametrize("kind", MODELS)
+def test_every_field_is_described_or_left_out_on_purpose(kind):
+    model, problems = spec_model(kind), []
+    for path, annotation in fields(model):
+        edits = list(islice(edits_of(kind, path, annotation), max(1, len(set(choices(annotation))) - 1)))
+        if not edits:
+            problems.append(f"{'.'.join(path)}: set it in tests/unit/insight/every_field.py")
+            continue
+        specs = [edits[0][0], *(edited for _, edited in edits)]
+        said = {describe(model.model_validate(spec)) for spec in specs}
+        if len(said) != (1 if is_left_out(model, path) else len(specs)):
+            problems.append(f"{'.'.join(path)}: either describe it in insight/strategy, or add it to LEFT_OUT")
+    assert problems == []
+
+
+def test_only_fields_that_exist_are_left_out():
+    for model, reasons in LEFT_OUT.items():
+        paths = [f"{'.'.join(path)}." for path, _ in fields(model)]
+        for name in (name for names in reasons.values() for name in names):
+            assert any(path.startswith(f"{name}.") for path in paths), name
+
+
+_ANOTHER_EDIT = {
+    "Environment": ({"autoRetries": 3}, {"timeout": "1h"}),
+    "ReleaseCalendar": ({"timeZone": "Asia/Tokyo"}, {"sprint": {"start": "2026-01-05"}}),
+    "FreezeWindow": ({"reason": "Another"}, {"timeZone": "Asia/Tokyo"}),
+    "StandardChange": ({"title": "Another"}, {"maxUses": 99}),
+    "ChangeSystem": ({"url": "https://another.example"}, {"defaultRole": "another"}),
+}
+
+
+@pytest.mark.parametrize("kind", MODELS)
+def test_no_edit_hides_behind_another_one(kind):
+    model = spec_model(kind)
+
+    @cache
+    def shown(approved, edited):
+        stored = model.model_validate_json(approved).model_dump(mode="json", by_alias=True, exclude_unset=True)
+        return list(map(str, changed_settings(_rule(kind, json.loads(edited), approved=stored))))
+
+    for path, annotation in fields(model):
+        approved, edited = next(edits_of(kind, path, annotation))
+        other = next(each for each in _ANOTHER_EDIT[kind] if path[0] not in each)
+        alone, both = (shown(json.dumps(approved), json.dumps(spec | other)) for spec in (approved, edited))
+        assert alone != both, path
+
+
+def _job(image, timeout="5m"):
+    return {"name": "load", "job": {"timeout": timeout, "template": {"spec": {"template": {"image": image}}}}}
+
+
+def _subjects(*names):
+    return {"access": [{"level": "View", "subjects": [{"kind": "Group", "name": name} for name in names]}]}
+
+
+SMOKE = {"name": "smoke", "helmTest": {}}
+
+
+@pytest.mark.parametrize(
+    ("approved", "edited", "shown"),
+    [
+        ({"exit": {"verification": [_job("k6")]}}, {"exit": {"verification": [SMOKE, _job("evil", "6m")]}}, "evil"),
+        ({}, {"exit": {"verification": [_job("evil")]}}, "evil"),
+        ({"exit": {"verification": [SMOKE, _job("k6")]}}, {"exit": {"verification": [_job("k6"), SMOKE]}}, "smoke"),
+        (_subjects("a", "b"), _subjects("a and group b"), "name: a and group b"),
+        (_subjects("a b"), _subjects("a  b"), '"a  b"'),
+        ({"soak": "24h"}, {"soak": "1d"}, "1d instead of 24h"),
+        ({}, {"exit": {"signOffs": []}}, "sign offs: none"),
+        ({"identities": {"domains": ["bank.example"]}}, {}, "bank.example"),
+        ({"fieldOfALaterVersion": 1}, {}, "no longer 1"),
+    ],
+)
+def test_what_the_sentences_do_not_show_is_shown_as_it_is_written(approved, edited, shown):
+    rule = _rule("Environment", {"tier": "UAT", "autoRetries": 1, **edited}, approved={"tier": "UAT", **approved})
+    assert shown in "\n".join(describe_settings(rule))
+
+
+def test_a_new_rule_is_shown_in_sentences_with_the_fields_that_have_none():
+    lines = list(describe_settings(_rule("Environment", {"tier": "UAT", "soak": "2d", "values": {"debug": True}})))
+    assert lines[1:] == [
+        "  Tier: It belongs to tier UAT.",
+        "  Soak time: It must have run in the environment before for 2 days, verified and uninterrupted.",
+        "  Values, debug: true",
+    ]
+
+
+def _document(**freeze):
+    production = _rule("Environment", SPECS["Environment"], "production", "shop")
+    rules = [
+        production,
+        _rule("ReleaseCalendar", examples("ReleaseCalendar")[0]),
+        _rule("FreezeWindow", examples("FreezeWindow")[0] | freeze),
+        _rule("StandardChange", SPECS["StandardChange"]),
+    ]
+    system = _rule("ChangeSystem", SPECS["ChangeSystem"], "itsm")
+    document, _ = strategy_document(Process(rules, ROOT, NOW), [system], files="rules.yaml")
+    return document, [*rules, system]
+
+
+def test_the_document_has_every_sentence():
+    document, rules = _document()
+    written = json.dumps(document.data(), ensure_ascii=False)
+    said = [clean(statement.text) for rule in rules for statement in describe(rule.spec)]
+    assert [text for text in said if text not in written] == []
+
+
+def test_what_stacks_have_in_common_is_said_once_and_the_others_are_named():
+    def uat(stack, attempts):
+        spec = {"tier": "UAT", "autoRetries": attempts, **_subjects(f"{stack}-testers")}
+        return _rule("Environment", spec, "uat", stack)
+
+    process = Process([uat("cards", 1), uat("loans", 1), uat("shop", 2)], ROOT, NOW)
+    written = markdown.write(strategy_document(process)[0])
+    assert "- **Access.** Level View is granted to group STACK-testers." in written
+    assert "- **Start (cards and 1 more).** In cards and loans: Somebody has" in written
+    assert "- **Start (shop).** Somebody has to ask for the promotion. An automatic promotion that fails" in written
+
+
+def test_text_from_rules_stays_text_in_each_format():
+    text = "<script>x</script> | [a](b) {nb} **bold**"
+    document, _ = _document(reason=f"{text}\n# Heading\n```")
+    assert not html_tags(html.write(document))[0] & {"script", "a"}
+    written = markdown.write(document)
+    assert r"&lt;script&gt;x&lt;/script&gt; \| \[a\]\(b) \{nb\} \*\*bold\*\* \# Heading \`\`\`" in written
+    assert ("<script>" in written, written.count("```")) == (False, 2)
+    assert squeezed(text) in squeezed(pdf_text(pdf.write(document, NOW)))
+
+
+@pytest.mark.parametrize(
+    ("rule", "words"),
+    [
+        ("FREQ=WEEKLY;BYDAY=TU,TH;BYHOUR=9", "every week on Tuesday and Thursday at 09:00"),
+        ("FREQ=MONTHLY;INTERVAL=3;BYDAY=-1FR", "every 3 months on the last Friday"),
+        ("FREQ=YEARLY;BYMONTH=3,9;BYMONTHDAY=-1", "every year in March and September on the last day"),
+        ("FREQ=MONTHLY;BYMONTHDAY=13;BYDAY=FR", "every month on day 13 if that is Friday"),
+        *((each, f"by the recurrence rule {each}") for each in ("FREQ=DAILY;COUNT=3", "FREQ=WEEKLY;BYDAY=XX", "A=B")),
+    ],
+)
+def test_a_recurrence_is_said_completely_or_quoted(rule, words):
+    assert recurrence(rule) == words
+
+
+def test_durations_and_offsets():
+    assert [duration(each) for each in ("24h", "192h", "90m", "0s")] == [
+        "24 hours",
+        "8 days",
+        "1 hour and 30 minutes",
+        "0 seconds",
+    ]
+    assert offset("-1bd 17:00", "the meeting") == "at 17:00, 1 business day before the meeting"
