@@ -147,7 +147,9 @@ def _show_result(app: App, name: str, *, is_old: bool) -> None:
     if finished.status.phase is not Phase.SUCCEEDED:
         raise CliError(describe_result(app, finished))
     if not app.as_data:
-        output.line(_nothing_to_deploy(finished) if is_old else f"promotion {name} succeeded")
+        output.line(f"promotion {name} succeeded")
+        if is_old:
+            output.line(_nothing_to_deploy(finished))
 
 
 def describe_result(app: App, promotion: Promotion) -> str:

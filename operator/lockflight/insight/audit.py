@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -10,6 +11,8 @@ from typing import Any, Final
 import rfc8785
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, record_name
+from lockflight.api.common import Meta
+from lockflight.api.freezewindow import FreezeWindow, FreezeWindowSpec
 from lockflight.insight.population import approvers, decider
 from lockflight.policy.audit.archive import start_of
 from lockflight.policy.audit.chain import (
@@ -23,6 +26,7 @@ from lockflight.policy.audit.chain import (
     json_differences,
     verify_records,
 )
+from lockflight.policy.calendar.windows import freeze_occurrences
 from lockflight.policy.gates.rules import field_changes
 
 # Chains that are partly in the archive
@@ -313,6 +317,8 @@ def _versions_that_took_effect(records: Iterable[AuditRecord], instant: datetime
 
 
 _IN_FORCE: Final = "in force"
+_ENDED: Final = "ended"
+_LIFTED: Final = "lifted"
 _GOVERNED: Final = ("ChangeSystem", "Environment", "FreezeWindow", "ReleaseCalendar")
 """Kinds for which governance requires approvals."""
 _DECISIONS: Final = {
@@ -355,7 +361,12 @@ class RuleVersion:
     @property
     def is_in_force(self) -> bool:
         """Whether it had the approvals that it needed."""
-        return self.state.startswith(_IN_FORCE)
+        return self.state.startswith((_IN_FORCE, _ENDED, _LIFTED))
+
+    @property
+    def is_over(self) -> bool:
+        """Whether it is a freeze that had ended, or was lifted."""
+        return self.state.startswith((_ENDED, _LIFTED))
 
     def data(self) -> dict[str, Any]:
         """What the record itself does not say."""
@@ -389,9 +400,28 @@ def rule_version(record: AuditRecord, records: Sequence[AuditRecord], instant: d
         for change in field_changes(str(row["path"]), row.get("from"), row.get("to"))
     )
     state = _state(record, decisions, _required(record, records, instant))
+    if state == _IN_FORCE and spec.subject.kind == "FreezeWindow":
+        state = _state_of_freeze(spec.facts.get("spec") or {}, decisions, instant)
     if edits and (latest := edits[-1].get("generation")) not in generations:
         state += f"; version {latest} was not approved"
     return RuleVersion(record, people, state, changes, effect.instant if effect is not None else None)
+
+
+def _state_of_freeze(recorded: Mapping[str, Any], decisions: Sequence[Mapping[str, Any]], instant: datetime) -> str:
+    """Whether a freeze that had its approvals still applied, or would."""
+    try:
+        spec = FreezeWindowSpec.model_validate(recorded, extra="ignore")
+        nearest = freeze_occurrences(FreezeWindow(metadata=Meta(name="recorded", namespace=""), spec=spec)).around(
+            instant
+        )
+    except ValueError:
+        return _IN_FORCE
+    latest = {(str(row.get("role")), decider(row)): row["decision"] for row in decisions}
+    approved = Counter(role for (role, _), decision in latest.items() if decision == "Approved")
+    needs = spec.override.approvals if spec.override else ()
+    if spec.lift is not None and all(approved[need.role] >= need.count for need in needs):
+        return _LIFTED
+    return _IN_FORCE if nearest.current or nearest.next else _ENDED
 
 
 def _differences(

@@ -15,6 +15,7 @@ from lockflight.api.ballots import signed as signed
 from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.insight.recorded_fates import LOCKFLIGHT, RecordedFates, name_in
 from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.changes.authorization import approvals_in_status, standing_approvals
@@ -249,6 +250,13 @@ class RecordedChange:
     def reason(self) -> str | None:
         """Why it was asked for, in the words of whoever did."""
         return self.record.spec.facts.get("statedReason")
+
+    @property
+    def pre_approval(self) -> str | None:
+        """For a standard change: what gate StandardPattern said about its pattern at the start."""
+        verdicts = self.record.spec.facts.get("verdicts") or ()
+        passed = (each for each in verdicts if (each.get("gate"), each.get("outcome")) == (STANDARD_PATTERN, "Passed"))
+        return next((each.get("message") for each in passed), None)
 
     @property
     def change_key(self) -> tuple[str, str] | None:

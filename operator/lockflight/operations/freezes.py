@@ -77,10 +77,11 @@ def freeze_spec(  # noqa: PLR0913
 
 def same_freeze(app: Session, spec: FreezeWindowSpec) -> FreezeWindow | None:
     """The freeze of this namespace that says the same, for the same reason, and that nobody has lifted."""
+    now = app.now()
     with suppress(ForbiddenError):
-        wanted = _meaning(FreezeWindow(metadata=Meta(name="planned", namespace=app.namespace), spec=spec), app.now())
+        wanted = _meaning(FreezeWindow(metadata=Meta(name="planned", namespace=app.namespace), spec=spec), now)
         for freeze in list_all(app, FreezeWindow, app.namespace):
-            if wanted is not None and requested_lift(freeze) is None and _meaning(freeze, app.now()) == wanted:
+            if wanted is not None and requested_lift(freeze) is None and _meaning(freeze, now) == wanted:
                 return freeze
     return None
 

@@ -59,15 +59,14 @@ def calendars_of_stack(
 def read_stack(app: Session, root: str, reader: Reader | None = None) -> StackObjects:
     """Read all objects that gates need, from the stack and from the operator's namespace.
 
-    Bulk changes and delegations for all stacks are left out, with a note, if the user may not read them.
+    Bulk changes and delegations for all stacks are left out if the user may not read them, as most people may not. A
+    note says so if a release of the stack is in a bulk change.
     """
     stack, left_out = app.namespace, list[str]()
     shared: list[AnyObject] = [
         *_shared(app, ChangeRequest, root, left_out),
         *_shared(app, Delegation, root, left_out),
     ]
-    if left_out:
-        app.note(f"skipped the {' and '.join(left_out)} in {root}, which you may not read")
     objects: list[AnyObject] = [
         *list_all(app, Environment, stack),
         *objects_in_root(app, Environment, root),
@@ -83,6 +82,8 @@ def read_stack(app: Session, root: str, reader: Reader | None = None) -> StackOb
         *list_all(app, Delegation, stack),
         *shared,
     ]
+    if left_out and any(isinstance(each, Release) and each.status.bulk_changes for each in objects):
+        app.note(f"skipped the {' and '.join(left_out)} in {root}, which you may not read")
     return StackObjects(stack, root, objects, app.now(), reader, unreadable=app.unreadable)
 
 

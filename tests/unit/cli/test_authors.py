@@ -105,8 +105,14 @@ def stack(*more: dict) -> FakeApi:
     return FakeApi(environment("uat", "UAT"), environment("production", "Production"), release("2.4.0"), *more)
 
 
+class _RunningClock(Clock):
+    def now(self):
+        self.sleep(0.001)
+        return self.time
+
+
 def test_the_same_freeze_is_declared_once_until_it_is_lifted() -> None:
-    api, clock = stack(), Clock()
+    api, clock = stack(), _RunningClock()
     run(api, *FREEZE, clock=clock)
     clock.sleep(90)
     again = run(api, *FREEZE, clock=clock)

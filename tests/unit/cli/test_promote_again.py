@@ -62,6 +62,7 @@ def test_with_the_same_values_nothing_is_deployed_and_the_command_says_so() -> N
         0,
         [
             f"promotions.lockflight.dev/{FIRST} unchanged",
+            f"promotion {FIRST} succeeded",
             f"nothing to deploy: payments-2.4.0 runs in uat since promotion {FIRST} succeeded",
         ],
     )

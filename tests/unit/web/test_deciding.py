@@ -108,6 +108,12 @@ async def test_rejecting_many_needs_a_reason_and_says_that_it_is_final(api: Kube
     assert api.authorizations == []
 
 
+async def test_a_change_is_shown_as_rejected_before_the_operator_has_seen_that(opened: Open) -> None:
+    page = await post(await opened("alice"), CHANGE, decision="Rejected", digest=PLAN, comment="no load test")
+    badge = re.search(r'<span class="status .*?</span>(.*?)</span>', page, re.DOTALL)
+    assert (badge[1].strip(), "Needs " in page[: page.index("</h1>") + 600]) == ("Rejected", False)
+
+
 async def test_a_form_that_is_sent_twice_adds_one_entry(api: KubeApi, opened: Open) -> None:
     alice = await opened("alice")
     await asyncio.gather(*(post(alice, CHANGE, decision="Approved", digest=PLAN) for _ in range(2)))
@@ -143,7 +149,7 @@ async def test_an_emergency_is_ratified_and_reviewed_on_its_page(api: KubeApi, o
     assert 'value="Approved">Ratify' in await (await alice.get(BASE + path)).text()
     await post(alice, path, decision="Approved", digest=digest("plans inc-77"))
     page = await post(alice, f"{path}/review", 422, outcome="WithIssues", summary="", accepts="Evidence")
-    assert 'value="Evidence" checked' in page
+    assert 'value="Evidence" checked> Test results that are missing' in page
     await post(alice, f"{path}/review", outcome="WithIssues", summary="tested later", accepts="Evidence")
     (review,) = entries(api, "inc-77", "review", "ledger")
     assert (review["by"], review["outcome"], review["accepts"]) == ("alice", "WithIssues", ["Evidence"])

@@ -171,6 +171,20 @@ async def test_a_form_says_what_is_still_missing(opened: Open) -> None:
     assert "Approval of the change by 1 ECAB" in (await show(browser, EMERGENCY)).text
 
 
+async def test_after_a_rejection_the_form_quotes_it_and_keeps_what_was_written(api: KubeApi, opened: Open) -> None:
+    entry = {"role": "cab", "decision": "Rejected", "by": "alice", "generation": 2, "comment": "No load test"}
+    rejected = change(
+        "payments", "chg-9", "payments-2.5.0", "Limits", status={"phase": "Rejected", "approvals": [entry]}
+    )
+    rejected["spec"] |= {"risk": {"assessment": "Tried with two branches"}, "impact": {"security": "New scope"}}
+    api.put(rejected)
+    page = await show(await opened("jo"), PROMOTE)
+    assert re.search("Change chg-9 was rejected by alice.*No load test", page.text)
+    assert f'href="{BASE}/changes/payments/chg-9"' in page.source
+    kept = [page.values[name].strip() for name in ("title", "assessment", "security")]
+    assert kept == ["Limits", "Tried with two branches", "New scope"]
+
+
 async def test_what_an_emergency_skips_is_not_missing(api: KubeApi, opened: Open) -> None:
     browser, path = await opened("jo"), f"{EMERGENCY}?deploy=payments-2.5.0"
     assert "Train on Dec 29" in (await show(browser, path)).text

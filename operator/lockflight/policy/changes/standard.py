@@ -137,7 +137,8 @@ def check_pattern(  # noqa: PLR0913
             reasons.PATTERN_EXCEEDED,
             f"standard change {name} does not cover {'; '.join(excess)}: create a normal change",
         )
-    return passed(f"standard change {name} covers it: {changes.summary}", retry_at=approved.retry_at)
+    pattern = f"; the pattern was approved by {', '.join(approvals.people)}" if approvals.people else ""
+    return passed(f"standard change {name} covers it: {changes.summary}{pattern}", retry_at=approved.retry_at)
 
 
 def exceeding(pattern: Pattern, target: PatternTarget) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.required import Count, lacks_submission, merge_role_counts
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
+from lockflight.policy.changes.answers import quoted_objection, rejecting_entry
 from lockflight.policy.changes.back_out import back_out
 from lockflight.policy.changes.bulk import why_not_approved
 from lockflight.policy.changes.change import current_uses, observed_approvals
@@ -156,8 +157,7 @@ def _pre_approved(inputs: GateInput, change: ChangeRequest, now: datetime) -> Ve
     ballot = change_approvals_for_target(inputs.snapshot, change, (), change.status.plan_digest)
     count = ballot.count(inputs.snapshot.rights, now)
     if count.rejected_by:
-        message = f"change {name} was rejected by {count.rejected_by}: create another change that answers the objection"
-        return denied(reasons.CHANGE_REJECTED, message)
+        return _rejected(change, count.rejected_by)
     if count.unmet:
         return _condition_unmet(change, count)
     ref = change.spec.standard_change_ref
@@ -165,6 +165,11 @@ def _pre_approved(inputs: GateInput, change: ChangeRequest, now: datetime) -> Ve
         f"change {name} is pre-approved by standard change {ref.name if ref else '?'}: see gate StandardPattern"
     )
     return replace(verdict, conditions=count.conditions)
+
+
+def _rejected(change: ChangeRequest, by: str) -> Verdict:
+    rejection = f"change {change.metadata.name} was rejected by {by}{quoted_objection(change)}"
+    return denied(reasons.CHANGE_REJECTED, f"{rejection}: create another change that answers the objection")
 
 
 def _condition_unmet(change: ChangeRequest, count: Count) -> Verdict:
@@ -183,6 +188,8 @@ def _ended(change: ChangeRequest) -> Verdict | None:
     if phase is ChangePhase.EXPIRED and change.status.observed_generation != change.metadata.generation:
         # It has been edited since, so the operator will evaluate it again.
         return None
+    if phase is ChangePhase.REJECTED and (entry := rejecting_entry(change)) and entry.by:
+        return _rejected(change, f"{entry.by} for {entry.on_behalf_of}" if entry.on_behalf_of else entry.by)
     reason = {
         ChangePhase.REJECTED: reasons.CHANGE_REJECTED,
         ChangePhase.EXPIRED: reasons.APPROVAL_EXPIRED,
@@ -238,10 +245,7 @@ def _approved(
     is_current = is_whole and _is_current(plans.get(environment), plan, inputs.snapshot)
     count = _count_approvals(inputs, change, rule, emergency, status.plan_digest if is_current else None, now)
     if count.rejected_by:
-        return denied(
-            reasons.CHANGE_REJECTED,
-            f"change {name} was rejected by {count.rejected_by}: create another change that answers the objection",
-        )
+        return _rejected(change, count.rejected_by)
     if not is_current:
         return _plan_changed(change, count, is_planned=status.plan_digest is not None and environment in plans)
     if (closed := _lacks_approvals(change, count) or _lacks_approvals_elsewhere(inputs, change)) is not None:

@@ -16,6 +16,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.decisions import drift_of_record
 from lockflight.insight.ratifications import RATIFIED, decision_words
+from lockflight.insight.strategy.changes import SKIPPED
 from lockflight.insight.views import brief, measurements
 from lockflight.insight.views import change as view
 from lockflight.insight.views.agenda import HIGH_RISK, risk, topics_of
@@ -23,6 +24,7 @@ from lockflight.insight.views.change import subject
 from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding_rows
 from lockflight.operations.agenda import read_histories
 from lockflight.operations.matters import APPROVALS, REVIEW, SETBACKS, Matter, actual_outcome, offered_outcomes
+from lockflight.policy.changes.answers import rejecting_entry
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_confirm
 from lockflight.policy.terms.commands import review_command
@@ -62,6 +64,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         live=(stack,) if status == 200 else None,
         title=f"{name}: {change.spec.title}",
         change=change,
+        is_being_rejected=_is_being_rejected(change),
         what=subject(change),
         risk=risk(change),
         found=material,
@@ -85,7 +88,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         offered_outcomes=offered_outcomes(change, fates),
         outcomes=OUTCOMES,
         debts=open_debts(change),
-        acceptable=list(dict.fromkeys(debt.gate for debt in open_debts(change) if debt.gate in list(Bypass))),
+        acceptable={debt.gate: SKIPPED[Bypass(debt.gate)] for debt in open_debts(change) if debt.gate in list(Bypass)},
         drift=drift_of_record(change, environment) if environment else None,
         drift_lines=drift_lines,
         accepts_drift=await _may_accept_drift(visit, material),
@@ -99,6 +102,12 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         if is_in_review and not owes_ratification(change)
         else f"lockflight -n {stack} approve {name} --role ROLE",
     )
+
+
+def _is_being_rejected(change: ChangeRequest) -> bool:
+    """Whether it has a rejection that the operator has not seen yet, which will end it."""
+    is_unseen = len(change.status.observed) < len(change.status.approvals)
+    return is_unseen and change.status.phase is ChangePhase.AUTHORIZE and rejecting_entry(change) is not None
 
 
 def _warnings(material: view.ChangeDiff) -> list[str]:

@@ -22,6 +22,7 @@ from lockflight.operations.objects import create, edit, get
 from lockflight.operations.promotions import ensure_promotion, setbacks
 from lockflight.operations.replacements import find_replacement
 from lockflight.operations.stacks import read_stack
+from lockflight.policy.changes.answers import last_rejected, rejecting_entry
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.lifecycle import missing_statements
 from lockflight.policy.promotion.refusals import only_waits
@@ -78,6 +79,8 @@ class _Promoting:
         if self._change is not None and self._change.metadata.namespace == self._stack and "create" in verbs:
             lacking = missing_statements(self._change, self._objects.options.persons, production=self._is_production)
             self._lacks = {statement.field for statement in lacking} - (set() if "submit" in verbs else {_SUBMISSIONS})
+        of_stack = self._objects.store.list(ChangeRequest, self._stack) if self._raises else ()
+        self._rejected = last_rejected(of_stack, release.metadata.name, self._environment)
         self._replaces = self._find_replacement(app)
         self._misfits = self._judge_patterns() if self._raises and self._replaces is None else {}
         wanted = visit.request.query.get("standard", "")
@@ -164,6 +167,11 @@ class _Promoting:
         for name, refusal in self._spent.items() if self._raises else ():
             detail = actions.sentence(refusal.verdict.message)
             yield Line(f"Change {name} cannot be used, so this needs a new one.", self._link_to(name), detail)
+        if self._rejected is not None:
+            name, entry = self._rejected.metadata.name, rejecting_entry(self._rejected)
+            by = f" by {entry.on_behalf_of or entry.by}" if entry else ""
+            text = f"Change {name} was rejected{by}. Answer the objection in this one."
+            yield Line(text, self._link_to(name), (entry.comment if entry else None) or "")
         wanted = visit.request.query.get("standard", "")
         if self._raises and wanted and self._pattern is None:
             detail = actions.sentence(self._misfits.get(wanted) or f"there is no standard change {wanted}")
@@ -216,6 +224,9 @@ class _Promoting:
 
     def _fields_of_new_change(self, app: PageSession) -> Iterator[Field]:
         drafted, is_normal = changes.possible_draft(app, self._release, self._target), self._pattern is None
+        if self._rejected is not None:
+            stated = self._rejected.spec.dump()
+            drafted |= {name: stated[name] for name in ("title", "reason", "risk", "impact") if name in stated}
         yield from change_fields.description(
             drafted, is_normal=is_normal, needs_security=is_normal and self._is_production
         )
