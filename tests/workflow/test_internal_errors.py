@@ -134,5 +134,5 @@ async def test_an_exception_in_a_comparison_does_not_end_the_operator(fake, monk
     await fake.approved()
     await fake.settle()
     monkeypatch.setattr(compare, "_compare_environment", failing)
-    await compare._compare_namespace(fake.process.deps, fake.cluster.namespaces["payments-production"])
+    await compare.compare_namespace(fake.process.deps, fake.cluster.namespaces["payments-production"])
     assert compared == ["production"]

@@ -23,6 +23,7 @@ from lockflight.api.identities import NO_IDENTITIES
 from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.routine import ON_CALL_POLICY
 from lockflight.policy.access.grants import (
     Grant,
     GrantChanges,
@@ -44,7 +45,7 @@ from lockflight.policy.environments.stage import entry_requirements, exit_requir
 from lockflight.policy.environments.waves import removed_targets
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results
-from lockflight.ports.errors import ConflictError
+from lockflight.ports.errors import ConflictError, GoneError, RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.analysis.validate import metrics_condition, next_metrics_check
 from lockflight.workflow.audit.archive import with_archive_condition
@@ -290,8 +291,13 @@ async def reconcile_access(deps: Deps, name: str) -> datetime | None:
         deps.checked.record_access(name, inputs)
         return deps.clock.now() + _interval(environment)
     declared_bindings, widen, next_check = await _declared_bindings(deps, environment)
+    if environment is not None and any(grant.on_call for grant in declared_bindings):
+        # The role is only safe with its policy, so look for that every time.
+        next_check = min(filter(None, (next_check, deps.clock.now() + _interval(environment))))
+        if not cluster_of(name) and await _lacks_on_call_policy(deps, environment):
+            declared_bindings = tuple(grant for grant in declared_bindings if not grant.on_call)
     changes = grant_changes(objects, declared_bindings, widen=widen)
-    await _apply(deps, namespace, changes, objects)
+    await _apply(deps, namespace, changes, objects, environment)
     deps.rbac.invalidate_holders(name)
     if environment is None:
         return None
@@ -371,8 +377,28 @@ async def _declared_bindings(
     return (*grants, *timed), counts, next_change
 
 
+async def _lacks_on_call_policy(deps: Deps, environment: Environment) -> bool:
+    """Whether nothing would keep the role for purpose OnCall from changing an image. If so, an event says it."""
+    result = await selftest.last_or_first_result(deps, environment.metadata.namespace)
+    kinds = {obj["kind"] for obj in deps.self_test.registered or () if obj["metadata"]["name"] == ON_CALL_POLICY}
+    # Policies from files are not registered, but the self-test finds them.
+    is_missing = bool(result.problems) and kinds != {"ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"}
+    if is_missing:
+        _warn_about_on_call(deps, environment, f"admission policy {ON_CALL_POLICY} is missing")
+    return is_missing
+
+
+def _warn_about_on_call(deps: Deps, environment: Environment, cause: str) -> None:
+    message = f"purpose OnCall is not in effect, because {cause}: upgrade Lockflight's charts, including the stack's"
+    deps.events.emit(environment, Severity.WARNING, reasons.ON_CALL_NOT_GRANTED, message)
+
+
 async def _apply(
-    deps: Deps, namespace: TargetNamespace, changes: GrantChanges, objects: Sequence[Mapping[str, Any]]
+    deps: Deps,
+    namespace: TargetNamespace,
+    changes: GrantChanges,
+    objects: Sequence[Mapping[str, Any]],
+    owner: Environment | None,
 ) -> None:
     """Apply the changes, removals first."""
     bindings_by_name = {str(obj["metadata"]["name"]): obj for obj in objects if obj.get("kind") == "RoleBinding"}
@@ -383,7 +409,13 @@ async def _apply(
     for grant in (*changes.change, *changes.make):
         # Write the audit record before access is granted.
         await record_access_granted(deps, stack, environment, namespace.name, grant)
-        await deps.target.apply_role_binding(role_binding(grant, namespace.name, stack, environment))
+        try:
+            await deps.target.apply_role_binding(role_binding(grant, namespace.name, stack, environment))
+        except (RefusedError, GoneError) as error:
+            # Charts of earlier versions do not know this role. That must not hold up other access.
+            if owner is None or not grant.on_call:
+                raise
+            _warn_about_on_call(deps, owner, f"its role cannot be bound in {namespace.name} ({error})")
 
 
 def _program_rows(holdings: Sequence[Holding], programs: frozenset[RbacSubject]) -> tuple[Program, ...]:

@@ -13,8 +13,9 @@ import pytest
 from lockflight.devcluster.external import ClusterLike
 from lockflight.devcluster.operator import OperatorProcess
 from tests.scans import SCAN_REPORT
+from tests.waiting import eventually
 
-from .attacks_guard import REASON, UNTIL, WRITERS, close_glass, configmap, instant, open_glass
+from .attacks_guard import REASON, RESTART, UNTIL, WRITERS, close_glass, configmap, instant, open_glass
 from .attacks_tickets import TICKET, needing_ticket
 from .conftest import SHIPPED, apply, await_policies, running_webhook
 from .world import (
@@ -187,6 +188,34 @@ def about_namespaces(world: World) -> Requests:
     }
 
 
+def about_routine_work(world: World) -> Requests:
+    def stamps(who: str, method: str, path: str, body: Any) -> Any:
+        """A Job has its UID in several places."""
+        stored = dry_run(world, who, method, path, body)
+        if not isinstance(stored, dict):
+            return stored
+        return {"annotations": stored["metadata"].get("annotations"), "suspend": stored["spec"].get("suspend")}
+
+    deployments, jobs = f"/apis/apps/v1/namespaces/{TARGET}/deployments", f"/apis/batch/v1/namespaces/{TARGET}/jobs"
+    pod = {"containers": [{"name": "a", "image": "a"}]}
+    template = {"metadata": {"labels": {"a": "restarted"}}, "spec": pod}
+    spec = {"replicas": 0, "selector": {"matchLabels": {"a": "restarted"}}, "template": template}
+    deployment = {"metadata": {"name": "restarted"}, "spec": spec}
+    world.send("admin", "POST", deployments, deployment, as_user=DEPLOYER, again=True)
+    # The controller annotates it.
+    eventually(lambda: world.send("admin", "GET", f"{deployments}/restarted")["metadata"].get("annotations"))
+    owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": "report", "uid": "1"}
+    job = {
+        "metadata": {"name": "now", "ownerReferences": [owner]},
+        "spec": {"template": {"spec": pod | {"restartPolicy": "Never"}}},
+    }
+    return {
+        "restart": partial(stamps, "pager", "PATCH", f"{deployments}/restarted", RESTART),
+        "run a CronJob": partial(stamps, "pager", "POST", jobs, job),
+        "run a CronJob in an emergency": partial(stamps, "glass", "POST", jobs, job),
+    }
+
+
 def outcomes(requests: Requests) -> dict[str, Any]:
     return {name: request() for name, request in requests.items()}
 
@@ -195,7 +224,9 @@ class Comparison:
     """The same requests with the policies, and then with the webhook instead of them."""
 
     def __init__(self, world: World) -> None:
-        self.requests = about_authors(world) | about_entries(world) | about_namespaces(world)
+        self.requests = (
+            about_authors(world) | about_entries(world) | about_namespaces(world) | about_routine_work(world)
+        )
         self.by_policies = outcomes(self.requests)
         self.webhook: OperatorProcess
 
@@ -231,6 +262,8 @@ def test_the_webhook_stamps_exactly_like_the_policies(compared: Comparison, worl
         GROUPS,
         MARK,
         "a,b,c",
+        "now pager",
+        "lockflight.dev/started-by",
         CHANGED,
         "planDigest",
         "releaseDigest",

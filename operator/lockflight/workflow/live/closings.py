@@ -13,7 +13,7 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.changes.openings import is_opening_of, with_opening, writes_between
 from lockflight.policy.changes.unauthorized import WRITTEN_UNTIL, Finding
 from lockflight.ports.errors import RefusedError
-from lockflight.workflow.live.compare import _compare_namespace
+from lockflight.workflow.live.compare import compare_namespace
 from lockflight.workflow.live.openings import environment_of, openings_in, seal_opening
 from lockflight.workflow.live.revert_drift import open_record
 from lockflight.workflow.live.unauthorized import record_findings
@@ -29,7 +29,7 @@ async def reconcile_closings(deps: Deps, name: str) -> None:
         return
     # Only a comparison finds what was deleted, and which fields differ.
     with deps.store.without_tracking():
-        await _compare_namespace(deps, namespace)
+        await compare_namespace(deps, namespace)
     for change, opening in _ended(deps, environment, namespace):
         await _close(deps, environment, namespace, change, opening)
 

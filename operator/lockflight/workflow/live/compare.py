@@ -47,6 +47,7 @@ from lockflight.workflow.live.drift import check_and_revert_drift, record_differ
 from lockflight.workflow.live.health import check_health
 from lockflight.workflow.live.own_work import read_expected, work_stamp
 from lockflight.workflow.live.pins import find_foreign_revisions
+from lockflight.workflow.live.routine import record_routine_work
 from lockflight.workflow.live.tool_conditions import refresh_tool_conditions
 from lockflight.workflow.plans.writers import writers_in
 from lockflight.workflow.runtime.deps import Deps
@@ -188,7 +189,7 @@ async def _wait_for_turn(deps: Deps, last_turn: datetime, pause: timedelta) -> d
     await asyncio.sleep(0)
     while True:
         for namespace in deps.comparisons.take_requests():
-            await _compare_namespace(deps, namespace)
+            await compare_namespace(deps, namespace)
         now = deps.clock.now()
         # The clock may have been set back.
         turn = min(turn, now + pause)
@@ -202,7 +203,7 @@ def compare_soon(deps: Deps, namespace: TargetNamespace) -> None:
     deps.comparisons.request(namespace)
 
 
-async def _compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
+async def compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
     """Compare the namespace's environment, and check the namespace for drift even if that is not due."""
     labels = namespace.labels
     environment = deps.store.get(Environment, labels.get(STACK_LABEL, ""), labels.get(ENVIRONMENT_LABEL, ""))
@@ -309,6 +310,8 @@ async def _compare_environment(deps: Deps, environment: Environment, compared: _
         await record_differences(deps, selected, row.application, differences, complete=is_complete)
         if is_complete:
             deps.metrics.count("comparisons_total", stack=environment.metadata.namespace, environment=effective.name)
+    if is_recorded:
+        environment = await record_routine_work(deps, environment, effective, live, stamps)
     await refresh_tool_conditions(deps, environment, effective)
 
 

@@ -6,6 +6,7 @@ from lockflight.api.common import GUARD_LABEL, TIER_LABEL, Manifest, Tier
 from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.environment_rules import DriftMode
 from lockflight.policy.access.guard import is_guarded, writer_lines
+from lockflight.policy.access.ladder import has_on_call
 from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, drift_mode
 from lockflight.policy.live.facts import Path, assign_to_helm, changed_by_others, is_temporary, ref_of
 from lockflight.policy.plans.writers import Writers, keys_of_others, removed_fields, rules_of
@@ -27,6 +28,7 @@ def writers_in(deps: Deps, namespace: str, spec: EnvironmentSpec | None, manifes
         lines=(*writer_lines(settings), *options.writers),
         profile_lines=options.profile_writers,
         rules=rules_of(manifests),
+        has_on_call=spec is not None and has_on_call(spec.access or ()),
     )
 
 

@@ -1,0 +1,369 @@
+"""Routine work of the on-call team, and work while the guard is open."""
+
+import copy
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from lockflight.api.auditrecord import AuditAction
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.handlers.controller import reconcile
+from lockflight.policy.access.grants import permanent_grants, until_text, without_revoked
+from lockflight.policy.access.guard import BreakGlassSession, guard_settings
+from lockflight.policy.access.selftest import AdmissionStatus
+from lockflight.policy.live.facts import ref_of
+from lockflight.ports.errors import RefusedError
+from lockflight.workflow.gather import selftest
+from lockflight.workflow.live.compare import compare_targets
+from lockflight.workflow.runtime.keys import Key
+from tests.workflow.world import PRODUCTION, FakeWorld
+
+TARGET = "payments-production"
+RECORD = "unauthorized-production-payments"
+TEAM = [{"kind": "Group", "name": "on-call"}]
+ON_CALL = {"level": "Operate", "purpose": "OnCall", "subjects": TEAM}
+OPERATIONS = {"level": "Operate", "purpose": "Operations", "subjects": TEAM}
+RESTARTED = "kubectl.kubernetes.io/restartedAt"
+MARK = "lockflight.dev/break-glass"
+POD = {"restartPolicy": "Never", "containers": [{"name": "report", "image": "report:1"}]}
+CRON_JOB = {
+    "apiVersion": "batch/v1",
+    "kind": "CronJob",
+    "metadata": {"name": "report", "uid": "cron"},
+    "spec": {"jobTemplate": {"spec": {"backoffLimit": 1, "template": {"metadata": {}, "spec": POD}}}},
+}
+
+
+class Production:
+    """Release 1.0.0 runs in production, and people work on it."""
+
+    def __init__(self):
+        self.world, self.edits, self.others = FakeWorld(), [], []
+        self.world.helm.mutate = self._edited
+        deployed = self.world.cluster.lives
+        self.world.cluster.lives = lambda name: {**deployed(name), **{ref_of(obj): obj for obj in self.others}}
+
+    def _edited(self, obj):
+        obj = copy.deepcopy(dict(obj))
+        for edit in self.edits:
+            edit(obj)
+        return obj
+
+    async def start(self, *access):
+        await self.world.environment("production", {**PRODUCTION, "access": list(access)})
+        assert await self.world.phase(await self.ship("1.0.0")) == "Succeeded"
+        await self.look()
+        return self
+
+    async def ship(self, version):
+        release = await self.world.release(version)
+        change = await self.world.change(f"chg-{version}", release, "Manual" if version == "1.0.0" else "HelmRollback")
+        promotion = await self.world.promote(release, "production")
+        await self.world.settle()
+        await self.world.approve(change)
+        await self.world.settle()
+        return promotion
+
+    async def look(self, minutes=5):
+        self.world.clock.advance(timedelta(minutes=minutes))
+        await compare_targets(self.world.process.deps)
+        await self.world.settle()
+
+    async def reconcile(self):
+        self.world.process.store.put_namespace(self.world.cluster.namespaces[TARGET])
+        await reconcile(self.world.process.deps, Key("Namespace", "", TARGET))
+        await self.world.settle()
+
+    async def change_namespace(self, **fields):
+        self.world.cluster.namespaces[TARGET] = replace(self.world.cluster.namespaces[TARGET], **fields)
+        await self.reconcile()
+
+    async def open_guard(self, change="", hours=1):
+        now = self.world.clock.now().replace(microsecond=0)
+        session = BreakGlassSession("ines", "INC-1", now + timedelta(hours=hours), change=change, since=now)
+        await self.change_namespace(break_glass=session)
+
+    def entry(self, manager, fields, **more):
+        return {"manager": manager, "time": until_text(self.world.clock.now()), "fieldsV1": fields, **more}
+
+    def scale(self, replicas, subresource="scale"):
+        entry = self.entry("kubectl", {"f:spec": {"f:replicas": {}}}, subresource=subresource)
+
+        def edit(obj):
+            obj["spec"]["replicas"] = replicas
+            obj["metadata"].setdefault("managedFields", []).append(entry)
+
+        self.edits.append(edit)
+
+    def restart(self, stamp, **annotations):
+        annotations[RESTARTED] = "noon"
+        owned = {"f:metadata": {"f:annotations": {".": {}, **{f"f:{name}": {} for name in annotations}}}}
+        entry = self.entry("kubectl-rollout", {"f:spec": {"f:template": owned}})
+
+        def edit(obj):
+            obj["spec"]["template"]["metadata"] = {"annotations": annotations}
+            obj["metadata"]["annotations"]["lockflight.dev/restarted-by"] = stamp
+            obj["metadata"].setdefault("managedFields", []).append(entry)
+
+        self.edits.append(edit)
+
+    def set_image(self):
+        def edit(obj):
+            obj["spec"]["template"]["spec"]["containers"][0]["image"] = "fixed:1"
+            obj["metadata"]["annotations"][MARK] = "gus"
+
+        self.edits.append(edit)
+
+    def create(self, name, by="gus"):
+        entry = self.entry("kubectl-create", {"f:data": {}})
+        metadata = {"name": name, "creationTimestamp": entry["time"], "managedFields": [entry]}
+        metadata["annotations"] = {MARK: by} if by else {}
+        self.others.append({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata})
+
+    def facts(self, action):
+        return [record.spec.facts for record in self.world.records(action)]
+
+    def unauthorized(self):
+        changes = self.world.process.store.list(ChangeRequest)
+        return [f"{row.object}: {row.what}" for change in changes for row in change.status.findings]
+
+    def roles(self):
+        bindings = (obj for (where, kind, _), obj in self.world.cluster.rbacs.items() if where == TARGET)
+        return {obj["roleRef"]["name"].removeprefix("lockflight-access-") for obj in bindings}
+
+    async def plan_activity(self, *, approved=True, **activity):
+        now = self.world.clock.now()
+        spec = {
+            "type": "Normal",
+            "title": "repair",
+            "reason": "wrong rows",
+            "activity": {"kind": "Maintenance", "description": "Repair the rows.", "duration": "1h", **activity},
+            "environments": ["production"],
+            "risk": {"assessment": "tried in UAT"},
+            "impact": {"security": "none"},
+            "rollbackPlan": {"strategy": "Manual", "steps": ["restore"]},
+            "schedule": {"start": until_text(now + timedelta(hours=1)), "end": until_text(now + timedelta(hours=4))},
+        }
+        await self.world.create("ChangeRequest", "repair", spec)
+        await self.world.settle()
+        if approved:
+            await self.world.approve("repair")
+            await self.world.settle()
+        await self.world.advance(hours=1)
+
+
+@pytest.fixture
+async def production():
+    return await Production().start(ON_CALL)
+
+
+async def test_only_purpose_on_call_gets_the_role(production):
+    assert production.roles() == {"operate", "on-call"}
+    environment = production.world.process.store.find(Key("Environment", "payments", "production"))
+    granted = permanent_grants(environment.spec.access)
+    edited = permanent_grants(entry.with_fields(purpose="Operations") for entry in environment.spec.access)
+    assert [grant.name for grant in without_revoked(granted, edited)] == ["lockflight-access-operate"]
+    assert without_revoked(edited, granted) == edited
+    await production.world.edit("Environment", "production", access=[OPERATIONS])
+    await production.look()
+    assert production.roles() == {"operate"}
+
+
+async def test_the_role_is_taken_away_while_its_policy_is_missing(production, monkeypatch):
+    async def missing(*_):
+        return AdmissionStatus(problems=("a policy is missing",))
+
+    monkeypatch.setattr(selftest, "last_or_first_result", missing)
+    await production.reconcile()
+    assert production.roles() == {"operate"}
+    assert "OnCallNotGranted" in production.world.process.deps.events.reasons
+
+
+async def test_a_chart_that_cannot_bind_the_role_is_reported():
+    production = await Production().start(OPERATIONS)
+    production.world.cluster.refused["bind", "RoleBinding"] = RefusedError("forbidden")
+    await production.world.edit("Environment", "production", access=[ON_CALL])
+    await production.look()
+    assert "OnCallNotGranted" in production.world.process.deps.events.reasons
+
+
+async def test_restarting_and_scaling_are_recorded_once_and_block_nothing(production):
+    production.restart("noon olga")
+    production.scale(5)
+    await production.look()
+    await production.world.restart()
+    await production.look()
+    assert [(each["what"], each.get("changedBy")) for each in production.facts(AuditAction.OPERATED)] == [
+        ("was restarted", "olga"),
+        ("was scaled to 5, promoted was 1", None),
+    ]
+    (scaled,) = (await production.world.status("Environment", "production"))["scaled"]
+    assert (scaled["replicas"], scaled["promoted"]) == (5, 1)
+    assert await production.world.phase(await production.ship("1.1.0")) == "Succeeded"
+    assert production.unauthorized() == []
+
+
+async def test_the_stamp_of_an_earlier_restart_names_nobody(production):
+    production.restart("morning olga")
+    await production.look()
+    assert [each.get("changedBy") for each in production.facts(AuditAction.OPERATED)] == [None]
+
+
+async def test_an_annotation_beside_a_restart_is_drift(production):
+    production.restart("noon olga", sidecar="inject")
+    await production.look()
+    assert any("was added" in finding for finding in production.unauthorized())
+
+
+@pytest.mark.parametrize(
+    ("access", "line", "subresource", "is_permitted"),
+    [
+        (OPERATIONS, "group:sre restart,scale deployments.apps", "scale", True),
+        (OPERATIONS, "group:sre scale statefulsets.apps", "scale", False),
+        (OPERATIONS, "", "scale", False),
+        (ON_CALL, "", "", False),
+    ],
+)
+async def test_replicas_are_unauthorized_unless_they_were_scaled_as_permitted(access, line, subresource, is_permitted):
+    production = await Production().start(access)
+    await production.change_namespace(settings=guard_settings({}, {"lockflight.dev/guard-writers": line}))
+    production.scale(5, subresource)
+    await production.look()
+    assert bool(production.facts(AuditAction.OPERATED)) == is_permitted
+    assert bool(production.unauthorized()) != is_permitted
+
+
+def held_job(owner="cron", **spec):
+    """What the API server stores for kubectl create job --from."""
+    metadata = {
+        "name": "now",
+        "generation": 1,
+        "resourceVersion": "7",
+        "annotations": {"lockflight.dev/started-by": "olga"},
+        "ownerReferences": [{"kind": "CronJob", "name": "report", "uid": owner}],
+    }
+    template = {"metadata": {"labels": {"job-name": "now"}}, "spec": POD}
+    defaults = {"parallelism": 1, "completions": 1, "selector": {"matchLabels": {}}, "manualSelector": False}
+    spec = {"backoffLimit": 1, "suspend": True, "template": template, **defaults, **spec}
+    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
+
+
+async def test_a_job_that_equals_its_cron_job_is_recorded_and_then_resumed(production):
+    production.others += [CRON_JOB, held_job()]
+    production.world.cluster.refused["create", "AuditRecord"] = RefusedError("full")
+    await production.reconcile()
+    assert production.world.cluster.patches == []
+    production.world.cluster.refused.clear()
+    await production.reconcile()
+    _, patch = production.world.cluster.patches[0]
+    assert patch == {"metadata": {"resourceVersion": "7"}, "spec": {"suspend": False}}
+    (facts,) = production.facts(AuditAction.OPERATED)
+    assert (facts["object"], facts["what"], facts["changedBy"]) == (
+        "Job now",
+        "was started from CronJob report",
+        "olga",
+    )
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        held_job(template={"spec": {**POD, "containers": [{"name": "report", "image": "other:1"}]}}),
+        held_job(template={"spec": POD, "metadata": {"labels": {"app": "web"}}}),
+        held_job(template={"spec": POD, "metadata": {"annotations": {"sidecar": "inject"}}}),
+        held_job(parallelism=50),
+        held_job(backoffLimit=6),
+        held_job(managedBy="example.com/queue"),
+        held_job(owner="another"),
+    ],
+)
+async def test_any_other_job_is_deleted_without_running(production, job):
+    production.others += [CRON_JOB, job]
+    await production.reconcile()
+    assert production.world.cluster.deleted[0] == ("Job", "now", False)
+    assert (production.world.cluster.patches, production.facts(AuditAction.OPERATED)) == ([], [])
+    assert "JobRefused" in production.world.process.deps.events.reasons
+
+
+async def test_what_emergency_access_wrote_is_listed_when_it_closes_even_after_a_restart(production):
+    production.create("earlier")
+    await production.look()
+    await production.open_guard()
+    production.create("repair")
+    production.create("certificate", by="")
+    production.set_image()
+    production.world.cluster.namespaces[TARGET] = replace(production.world.cluster.namespaces[TARGET], break_glass=None)
+    await production.world.restart()
+    await production.reconcile()
+    await production.look()
+    (closed,) = production.facts(AuditAction.GUARD_CLOSED)
+    written = {write["object"] for write in closed["writes"]}
+    assert written == {"ConfigMap repair", "ConfigMap certificate", "Deployment payments-app"}
+    status = await production.world.status("ChangeRequest", RECORD)
+    assert status["openings"][0]["writes"] == closed["writes"]
+    findings = {row["object"]: row for row in status["findings"]}
+    assert "ConfigMap repair" in findings[f"Namespace/{TARGET}"]["settled"]
+    repair = findings["ConfigMap repair"]
+    assert (repair["what"], repair["changedBy"], repair.get("settled")) == (
+        "was created with emergency access",
+        "gus",
+        None,
+    )
+    assert "ConfigMap certificate" not in findings
+
+
+async def test_scaling_while_the_guard_is_open_is_listed_there(production):
+    await production.open_guard()
+    production.scale(5)
+    await production.change_namespace(break_glass=None)
+    await production.look()
+    (closed,) = production.facts(AuditAction.GUARD_CLOSED)
+    assert closed["writes"] == [{"object": "Deployment payments-app", "what": "was scaled to 5, promoted was 1"}]
+    assert production.facts(AuditAction.OPERATED) == []
+
+
+async def test_work_under_an_activity_is_recorded_there_and_is_not_unauthorized(production):
+    await production.plan_activity()
+    await production.open_guard("repair")
+    production.create("repair")
+    production.set_image()
+    await production.look(minutes=61)
+    await production.reconcile()
+    await production.world.restart()
+    await production.look()
+    assert production.unauthorized() == []
+    (opening,) = (await production.world.status("ChangeRequest", "repair"))["openings"]
+    assert {write["object"] for write in opening["writes"]} == {"ConfigMap repair", "Deployment payments-app"}
+    records = production.world.records(AuditAction.GUARD_OPENED, AuditAction.GUARD_CLOSED)
+    assert [record.spec.subject.name for record in records] == ["repair", "repair"]
+    production.scale(3, subresource="")
+    await production.look()
+    (later,) = production.unauthorized()
+    assert "replicas" in later
+
+
+async def test_the_guard_closes_when_its_activity_is_canceled(production):
+    await production.plan_activity()
+    await production.open_guard("repair")
+    await production.world.edit("ChangeRequest", "repair", cancel={"reason": "not today"})
+    await production.world.settle()
+    assert production.world.cluster.namespaces[TARGET].break_glass is None
+    assert production.unauthorized() == []
+
+
+@pytest.mark.parametrize(
+    ("activity", "change", "hours"),
+    [
+        ({"approved": False}, "repair", 1),
+        ({"applications": ["cards"]}, "repair", 1),
+        ({}, "repair", 4),
+        ({}, "chg-1.0.0", 1),
+        ({}, "unknown", 1),
+    ],
+)
+async def test_an_opening_that_no_activity_covers_is_emergency_access(production, activity, change, hours):
+    await production.plan_activity(**activity)
+    await production.open_guard(change, hours)
+    (finding,) = production.unauthorized()
+    assert "emergency access: by ines" in finding
