@@ -23,6 +23,8 @@ _BACK_OFF: Final = (0, 10, 20, 40, 80, 160)
 """Seconds before the first restarts, with the kubelet's defaults."""
 _MAX_BACK_OFF: Final = 300
 _LOST_WITH_NODE: Final = ("Unknown", "ContainerStatusUnknown")
+_SAYS_NOTHING: Final = (None, "Error", "Completed")
+"""Reasons that only repeat the exit code."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,7 +130,7 @@ def _crashed(pod: Manifest, container: Manifest, after: datetime, *, may_complet
     # A container that could not be started has the start of 1970.
     last_run = finished_at - started_at if started_at is not None and started_at.timestamp() > 0 else timedelta()
     restarted_at = _time((state.get("running") or {}).get("startedAt"))
-    reason = None if ended.get("reason") in (None, "Error", "Completed") else str(ended["reason"])[:64]
+    reason = None if ended.get("reason") in _SAYS_NOTHING else str(ended["reason"])[:64]
     name, count = str(container.get("name")), int(container.get("restartCount") or 0) + (restarted_at is None)
     return CrashedContainer(
         crash=Crash(at=finished_at, pod=pod["metadata"]["name"], container=name, exit_code=exit_code, reason=reason),
