@@ -11,6 +11,7 @@ from lockflight.api.environment_rules import Debt
 from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Action, ComponentStatus, Phase, Promotion
 from lockflight.api.release import BackMerge, Release
+from lockflight.api.routine import Opening
 from lockflight.workflow.runtime.keys import Index, key_of, target_value
 from lockflight.workflow.runtime.store import Store, application_of
 from tests.unit.policy.builders import NOW, change, promotion, release
@@ -52,7 +53,9 @@ def _promotion(name: str, version: str, to: str, phase: Phase, under: str | None
 def _change(name: str, environments: list[str], owes: str | None, version: str, more: dict[str, Any]) -> ChangeRequest:
     made = change(name, environments=environments, release_name=version, **more)
     rows = [Debt(gate="Soak", environment=owes, since=NOW, due_by=NOW)] if owes else []
-    return made.model_copy(update={"status": made.status.model_copy(update={"debts": tuple(rows)})})
+    openings = (Opening(namespace=owes, since=NOW, until=NOW),) if owes else None
+    status = made.status.model_copy(update={"debts": tuple(rows), "openings": openings})
+    return made.model_copy(update={"status": status})
 
 
 OBJECTS = st.one_of(
@@ -115,6 +118,11 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
             Release,
             APPLICATIONS,
             lambda r, v: any(n.application == v for n in r.spec.requires),
+        ),
+        Index.OPENINGS_IN: (
+            ChangeRequest,
+            ENVIRONMENTS,
+            lambda c, v: any(each.namespace == v for each in c.status.openings or ()),
         ),
         Index.HOTFIXES_OF_CALENDAR: (Release, (CALENDAR,), lambda r, _: r.status.back_merge is not None),
         Index.PROMOTIONS_OF_RELEASE: (Promotion, VERSIONS, lambda p, v: p.spec.release_ref.name == v),
