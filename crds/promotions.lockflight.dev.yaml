@@ -741,6 +741,13 @@ spec:
                       description: Verified revision for a rollback. 0 if there is none.
                       format: int64
                       type: integer
+                    repeatedHooks:
+                      description: Hooks, as KIND/NAME, that ran a second time because of an interruption.
+                      items:
+                        maxLength: 253
+                        type: string
+                      maxItems: 16
+                      type: array
                     replaced:
                       description: Objects that this promotion replaces, recorded before it deletes them.
                       items:
@@ -1014,6 +1021,34 @@ spec:
                 - holder
                 - fencing
                 - startedAt
+                type: object
+                x-kubernetes-map-type: atomic
+              failureLog:
+                description: The end of the log of the first container that has failed, with the values of Secrets masked.
+                properties:
+                  container:
+                    description: Name of the container.
+                    maxLength: 253
+                    type: string
+                  pod:
+                    description: Name of the pod.
+                    maxLength: 253
+                    type: string
+                  secretKey:
+                    description: Its key in that Secret. The next failure of the application replaces it.
+                    maxLength: 253
+                    type: string
+                  target:
+                    description: 'In tier Production: the target whose Secret lockflight-failure-logs has the log.'
+                    maxLength: 253
+                    type: string
+                  text:
+                    description: The log. Absent in tier Production, where it can have the data of customers.
+                    maxLength: 4096
+                    type: string
+                required:
+                - pod
+                - container
                 type: object
                 x-kubernetes-map-type: atomic
               finishedAt:
@@ -2607,6 +2642,13 @@ spec:
                             description: Verified revision for a rollback. 0 if there is none.
                             format: int64
                             type: integer
+                          repeatedHooks:
+                            description: Hooks, as KIND/NAME, that ran a second time because of an interruption.
+                            items:
+                              maxLength: 253
+                              type: string
+                            maxItems: 16
+                            type: array
                           replaced:
                             description: Objects that this promotion replaces, recorded before it deletes them.
                             items:

@@ -93,6 +93,26 @@ aggregationRule:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
+  name: lockflight-to-failure-logs
+  labels:
+    app.kubernetes.io/name: lockflight
+    app.kubernetes.io/instance: lockflight
+    app.kubernetes.io/version: 0.3.0
+    lockflight.dev/aggregate-to-access-view: 'true'
+    lockflight.dev/aggregate-to-access-operate: 'true'
+rules:
+- apiGroups:
+  - ''
+  resources:
+  - secrets
+  resourceNames:
+  - lockflight-failure-logs
+  verbs:
+  - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
   name: lockflight-to-operate
   labels:
     app.kubernetes.io/name: lockflight

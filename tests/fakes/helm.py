@@ -236,7 +236,9 @@ class FakeHelm:
             promotion_uid=job.labels.get(plan.PROMOTION_LABEL, ""),
             version=job.labels.get(plan.VERSION_LABEL, ""),
         )
-        return await self._add_revision(job.namespace, StoredRevision(revision, job.chart.digest, job.values, job))
+        return await self._add_revision(
+            job.namespace, StoredRevision(revision, job.chart.digest, job.values, job), job.options.resumes
+        )
 
     async def rollback(
         self,
@@ -262,7 +264,7 @@ class FakeHelm:
         again = replace(
             target.revision, revision=_next(history), status=HelmStatus.PENDING_ROLLBACK, earlier_status=None
         )
-        return await self._add_revision(namespace, replace(target, revision=again, is_stranded=False))
+        return await self._add_revision(namespace, replace(target, revision=again, is_stranded=False), options.resumes)
 
     async def uninstall(
         self, namespace: str, helm_release: str, timeout: timedelta, *, options: ApplyOptions = DEFAULT_OPTIONS
@@ -306,12 +308,15 @@ class FakeHelm:
         if running is not None:
             running.set()
 
-    async def _add_revision(self, namespace: str, made: StoredRevision) -> HelmResult:
+    async def _add_revision(self, namespace: str, made: StoredRevision, resumes: int = 0) -> HelmResult:
         name = made.revision.helm_release
         history = self._kept[namespace, name]
         if history and history[-1].revision.status.pending:
             return HelmResult(HelmOutcome.FAILED, helm_lock_message(history[-1].revision, namespace))
         self.reach(namespace)
+        if resumes:
+            assert (history[-1].revision.revision, history[-1].revision.status) == (resumes, HelmStatus.FAILED)
+            made = _with(history.pop(), made.revision.status)
         history.append(made)
         index = len(history) - 1
         if await self._cancelled(namespace, name):

@@ -73,6 +73,10 @@ class FakeTools:
         self.hooks: list[str] = []
         """The event and the name of each hook that has run."""
         self.failing_hooks: set[str] = set()
+        self.hook_that_does_not_stop = ""
+        """The error with which stopping hooks fails."""
+        self._finished_events: set[tuple[str, str, str]] = set()
+        """By namespace and Helm release: the events whose hooks have succeeded for the newest revision."""
         self.reads_cluster = False
         self.looked_up: list[str] = []
         """The values of the Secrets that a chart reads, in Base64."""
@@ -128,6 +132,12 @@ class FakeTools:
 
     async def begin_revision(self, namespace: str, revision: NewRevision) -> None:
         async def call() -> None:
+            if revision.is_resumed:
+                self._helm.mark(namespace, revision.helm_release, revision.status)
+                return
+            self._finished_events -= {
+                each for each in self._finished_events if each[:2] == (namespace, revision.helm_release)
+            }
             labels, key = revision.labels, (namespace, revision.helm_release, revision.revision)
             names = (plan.RELEASE_DIGEST_LABEL, plan.PLAN_LABEL, plan.PROMOTION_LABEL, plan.VERSION_LABEL)
             digest, plan_digest, uid, version = (labels[name] for name in names)
@@ -145,16 +155,26 @@ class FakeTools:
         return Preview(objects, self.looked_up) if difference is None else HelmResult(HelmOutcome.FAILED, difference)
 
     async def run_hooks(self, step: RevisionStep, event: str) -> HelmResult:
-        hooks = [obj for obj in step.revision.objects if event in hook_events(obj)]
+        hooks = [obj for obj in step.revision.objects if event in hook_events(obj) and not self.has_run(step, event)]
 
         async def call() -> None:
             self.hooks += [f"{event} {name_of(obj)}" for obj in hooks]
+            if not self.failing_hooks.intersection(map(name_of, hooks)):
+                self._finished_events.add((step.namespace, step.revision.helm_release, event))
 
         await self._around(event or "stop-hooks", call)
         failed = next((name for name in map(name_of, hooks) if name in self.failing_hooks), None)
         if failed is not None:
             return HelmResult(HelmOutcome.FAILED, f"{event} hooks failed: Job {failed} failed")
         return HelmResult(HelmOutcome.SUCCEEDED)
+
+    def has_run(self, step: RevisionStep, event: str) -> bool:
+        """Like the engine, it leaves these hooks out when the revision is resumed."""
+        return (step.namespace, step.revision.helm_release, event) in self._finished_events
+
+    async def stop_hooks(self, namespace: str, helm_release: str) -> HelmResult:
+        error = self.hook_that_does_not_stop
+        return HelmResult(HelmOutcome.FAILED if error else HelmOutcome.SUCCEEDED, error)
 
     async def apply_own(self, step: RevisionStep, objects: Sequence[Manifest]) -> HelmResult:
         async def call() -> None:

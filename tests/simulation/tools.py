@@ -54,13 +54,17 @@ class Tools(FakeTools):
         await super().push(repository, artifact)
 
     async def begin_revision(self, namespace: str, revision: NewRevision) -> None:
-        self._events[namespace, revision.helm_release] = []
+        if not revision.is_resumed:
+            self._events[namespace, revision.helm_release] = []
         await super().begin_revision(namespace, revision)
 
     async def run_hooks(self, step: RevisionStep, event: str) -> HelmResult:
         self._helm.reach(step.namespace)
-        if event:
+        if event and not (step.revision.is_resumed and self.has_run(step, event)):
             witness, earlier = self._witness, self._events[step.namespace, step.revision.helm_release]
+            if step.revision.is_resumed and event in earlier:
+                # They were interrupted before they had a result.
+                earlier.remove(event)
             targets.hook_runs(witness.model, witness.promotion, step.revision.values["greeting"], event, earlier)
             earlier.append(event)
         return await super().run_hooks(step, event)

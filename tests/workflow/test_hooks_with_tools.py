@@ -122,7 +122,7 @@ async def test_a_failed_pre_hook_pins_nothing_and_leaves_the_secret_alone(world:
     assert (set(world.tools.synced), seen) == ({first}, ["password of 1.0.0"])
 
 
-async def test_after_a_crash_the_hooks_run_for_a_new_revision_as_with_helm(world: ToolWorld) -> None:
+async def test_after_a_crash_the_same_revision_goes_on_and_no_hook_runs_again(world: ToolWorld) -> None:
     _draw(world, whole_chart)
     await world.deploy("1.0.0")
 
@@ -134,7 +134,8 @@ async def test_after_a_crash_the_hooks_run_for_a_new_revision_as_with_helm(world
         await world.deploy("1.1.0")
     await world.restart()
     assert await world.phase("payments-1.1.0-integration") == "Succeeded"
-    assert world.tools.hooks[2:] == ["pre-upgrade migrate", "pre-upgrade migrate", "post-upgrade warm-up"]
+    assert world.tools.hooks[2:] == ["pre-upgrade migrate", "post-upgrade warm-up"]
+    assert len(world.helm.history(TARGET, "payments-app")) == len(world.records(AuditAction.PREPARED)) == 2
 
 
 async def test_a_rollback_that_needs_the_chart_runs_no_upgrade_hook_either(world: ToolWorld) -> None:

@@ -52,7 +52,7 @@ func (s *session) parse(flags *pflag.FlagSet, args []string, count int, configur
 	if err != nil {
 		return nil, err
 	}
-	revisions := newHistory(clients.CoreV1().Secrets(s.namespace), flags.Arg(0), s.seen)
+	revisions := newHistory(s.ctx, clients.CoreV1().Secrets(s.namespace), flags.Arg(0), s.seen)
 	configuration.RESTClientGetter = s
 	client := &kubeClient{
 		Client: kube.New(s), clients: clients, session: s, history: revisions,
@@ -120,6 +120,7 @@ func upgrade(s *session, args []string) (string, error) {
 		return kept.inUpgrade(configuration.KubeClient.(*kubeClient), rendered)
 	}
 	configuration.KubeClient.(*kubeClient).rendering, revisions.onlyRecorded = true, false
+	configuration.KubeClient.(*kubeClient).goesForward = true
 	ctx, end := s.rendering(revisions)
 	defer end()
 	last, err := configuration.Releases.Last(flags.Arg(0))
@@ -233,7 +234,7 @@ func uninstall(s *session, args []string) (string, error) {
 	}
 	client.WaitOptions = s.waitOptions()
 	_, err = client.Run(flags.Arg(0))
-	return describeKept(configuration), err
+	return describeKept(configuration) + describeRestarted(configuration), err
 }
 
 // Test does what `helm test` does.
@@ -248,7 +249,7 @@ func test(s *session, args []string) (string, error) {
 	client.Namespace = s.namespace
 	client.WaitOptions = s.waitOptions()
 	result, shutdown, err := client.Run(flags.Arg(0))
-	output := describeRevision(result) + describeTests(result)
+	output := describeRevision(result) + describeTests(result) + describeRestarted(configuration)
 	if ended := shutdown(); err == nil {
 		err = ended
 	}

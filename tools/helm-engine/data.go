@@ -74,6 +74,10 @@ func (c *kubeClient) Delete(objects kube.ResourceList, policy metav1.DeletionPro
 	if generated, found := c.generated[c.lastBuilt.manifest]; found {
 		objects = generated
 	}
+	objects, err := c.beforeDeletingHooks(objects)
+	if err != nil {
+		return nil, []error{err}
+	}
 	var deleted kube.ResourceList
 	// Nothing says which names earlier actions got from generateName.
 	for _, info := range objects.Filter(hasName) {
@@ -136,7 +140,7 @@ func (c *kubeClient) nameOf(info *resource.Info) string {
 
 // WaitForDelete does not wait for what is kept.
 func (w *waiter) WaitForDelete(resources kube.ResourceList, timeout time.Duration) error {
-	return w.Waiter.WaitForDelete(resources.Filter(hasName).Difference(w.client.data.kept), timeout)
+	return w.Waiter.WaitForDelete(resources.Filter(hasName).Difference(w.client.data.kept).Difference(w.client.failedHooks), timeout)
 }
 
 // HoldsData tells whether deleting the object loses something that its manifest cannot bring back.

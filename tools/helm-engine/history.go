@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	apiv1 "k8s.io/api/core/v1"
@@ -27,6 +28,8 @@ type history struct {
 	created atomic.Bool
 	// Own is the revision that this action has created.
 	own *releasev1.Release
+	// Progress is that of the hooks of own.
+	progress progress
 	// Patched tells that the action wrote an object without server-side apply.
 	patched atomic.Bool
 	// OnlyRecorded is set if the action renders nothing, so that every manifest is from an earlier revision.
@@ -37,8 +40,36 @@ type history struct {
 	approve func(*releasev1.Release) error
 }
 
-func newHistory(secrets corev1.SecretInterface, name, seen string) *history {
-	return &history{Secrets: driver.NewSecrets(&secretsSince{secrets, seen}), secrets: secrets, name: name}
+func newHistory(ctx context.Context, secrets corev1.SecretInterface, name, seen string) *history {
+	careful := &carefulSecrets{SecretInterface: secrets, action: ctx}
+	return &history{Secrets: driver.NewSecrets(&secretsSince{careful, seen}), secrets: secrets, name: name}
+}
+
+// CarefulSecrets keeps a canceled action from marking a revision as failed that the next leader has resumed meanwhile.
+// Helm itself overwrites whatever is there.
+type carefulSecrets struct {
+	corev1.SecretInterface
+	action context.Context
+	// Versions has the resourceVersion of the last write, by name.
+	versions sync.Map
+}
+
+func (s *carefulSecrets) Create(ctx context.Context, secret *apiv1.Secret, options metav1.CreateOptions) (*apiv1.Secret, error) {
+	return s.remember(s.SecretInterface.Create(ctx, secret, options))
+}
+
+func (s *carefulSecrets) Update(ctx context.Context, secret *apiv1.Secret, options metav1.UpdateOptions) (*apiv1.Secret, error) {
+	if version, found := s.versions.Load(secret.Name); found && s.action.Err() != nil {
+		secret.ResourceVersion = version.(string)
+	}
+	return s.remember(s.SecretInterface.Update(ctx, secret, options))
+}
+
+func (s *carefulSecrets) remember(written *apiv1.Secret, err error) (*apiv1.Secret, error) {
+	if err == nil {
+		s.versions.Store(written.Name, written.ResourceVersion)
+	}
+	return written, err
 }
 
 // SecretsSince lists Secrets as they were at a version or later. Without a version, the API server first waits up to 0.1 s
@@ -108,12 +139,16 @@ func (h *history) Create(key string, revision release.Releaser) error {
 		return err
 	}
 	h.own = revision.(*releasev1.Release)
+	h.progress.writeTo(h.own)
 	h.created.Store(true)
 	return h.Secrets.Create(key, revision)
 }
 
-// Update records if the action patched an object, so that later ones take over its fields.
+// Update records the progress of the hooks, and if the action patched an object, so that later ones take over its fields.
 func (h *history) Update(key string, revision release.Releaser) error {
+	if revision == h.own {
+		h.progress.writeTo(h.own)
+	}
 	if h.patched.Load() && revision == h.own {
 		h.own.ApplyMethod = string(releasev1.ApplyMethodClientSideApply)
 	}

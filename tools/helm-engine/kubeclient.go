@@ -7,7 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/cli-runtime/pkg/resource"
 	"k8s.io/client-go/kubernetes"
 
@@ -30,6 +30,14 @@ type kubeClient struct {
 	data                protection
 	// Generated has the hooks that the API server has named in this action, by their manifest.
 	generated map[string]kube.ResourceList
+	// Adopted is the Job or the pod that an interrupted action has created for the next hook.
+	adopted *unstructured.Unstructured
+	// Started has the hooks that this action has created, and failedHooks those of them that have failed.
+	started, failedHooks kube.ResourceList
+	// Restarted names the hooks of an earlier action that this one had to stop before it could run them.
+	restarted []string
+	// GoesForward is set for an installation and an upgrade.
+	goesForward bool
 }
 
 // IsReachable needs no request: the next one shows it.
@@ -81,14 +89,8 @@ func (c *kubeClient) Build(reader io.Reader, validate bool) (kube.ResourceList, 
 
 // Create applies the objects of a first revision, of a hook, or of a chart's folder crds.
 func (c *kubeClient) Create(objects kube.ResourceList, _ ...kube.ClientCreateOption) (*kube.Result, error) {
-	if err := c.clearHooks(objects); err != nil {
-		return nil, err
-	}
-	c.noteNewHooks(objects)
-	if len(objects) == 1 && !hasName(objects[0]) && isHook(contentOf(objects[0])) {
-		c.generated[c.lastBuilt.manifest] = objects
-		hook := contentOf(objects[0])
-		hook.SetAnnotations(labels.Merge(hook.GetAnnotations(), labels.Set{hookOf: c.history.name}))
+	if len(objects) > 0 && isHook(contentOf(objects[0])) {
+		return &kube.Result{Created: objects}, c.startHook(objects)
 	}
 	return &kube.Result{Created: objects}, c.applier(nil, false).all(objects)
 }

@@ -177,7 +177,7 @@ func (e *engine) command(ctx context.Context, asked request) (output string, err
 	}
 	run, found := map[string]func(*session, []string) (string, error){
 		"upgrade": upgrade, "rollback": rollback, "uninstall": uninstall, "test": test,
-		"preview": preview, "hooks": hooks, "apply": applySome,
+		"preview": preview, "hooks": hooks, "apply": applySome, "resume": resume, "stop": stop,
 	}[args[0]]
 	if !found {
 		return "", fmt.Errorf("unknown command %q", args[0])

@@ -101,63 +101,19 @@ func preview(s *session, args []string) (string, error) {
 // Hooks stops the hooks that failed revisions left running, and runs those of a pending revision for --event, if any.
 func hooks(s *session, args []string) (string, error) {
 	configuration := action.NewConfiguration()
-	// It is the only action that runs hooks and does nothing else.
-	client := action.NewReleaseTesting(configuration)
 	flags := newFlags()
 	event := flags.String("event", "", "")
-	flags.DurationVar(&client.Timeout, "timeout", 5*time.Minute, "")
+	timeout := flags.Duration("timeout", 5*time.Minute, "")
 	revisions, err := s.continuePending(flags, args, configuration)
 	if err != nil {
 		return "", err
 	}
-	if err := configuration.KubeClient.(*kubeClient).stopHooks(); err != nil {
+	client := configuration.KubeClient.(*kubeClient)
+	if err := client.stopEarlierHooks(); err != nil || *event == "" {
 		return "", err
 	}
-	configuration.Releases = storage.Init(hooksAsTests(revisions, releasev1.HookEvent(*event)))
-	client.Namespace, client.WaitOptions = s.namespace, s.waitOptions()
-	_, shutdown, err := client.Run(flags.Arg(0))
-	if ended := shutdown(); err == nil {
-		err = ended
-	}
-	if err != nil {
-		return "", fmt.Errorf("%s hooks failed: %s", *event, strings.Replace(err.Error(), "warning: Hook test ", "", 1))
-	}
-	return "", nil
-}
-
-// AsTests is a storage with one revision, whose tests are the hooks that a stored one has for some event.
-type asTests struct {
-	*history
-	shown *releasev1.Release
-	// Stored has the hook that each of these tests stands for.
-	stored []*releasev1.Hook
-}
-
-func hooksAsTests(revisions *history, event releasev1.HookEvent) *asTests {
-	shown := *revisions.own
-	shown.Hooks = nil
-	view := &asTests{history: revisions, shown: &shown}
-	for _, hook := range revisions.own.Hooks {
-		if slices.Contains(hook.Events, event) {
-			test := *hook
-			test.Events = []releasev1.HookEvent{releasev1.HookTest}
-			shown.Hooks, view.stored = append(shown.Hooks, &test), append(view.stored, hook)
-		}
-	}
-	return view
-}
-
-// Query finds that revision.
-func (v *asTests) Query(map[string]string) ([]release.Releaser, error) {
-	return []release.Releaser{v.shown}, nil
-}
-
-// Update records in the stored revision which hooks have run, and how they ended.
-func (v *asTests) Update(key string, _ release.Releaser) error {
-	for index, test := range v.shown.Hooks {
-		v.stored[index].LastRun = test.LastRun
-	}
-	return v.history.Update(key, v.own)
+	err = client.runHooks(configuration, releasev1.HookEvent(*event), *timeout)
+	return revisions.progress.describe(hooksInOrder(revisions.own)), err
 }
 
 // ApplySome applies the objects of a pending revision that --object names, and waits until they are ready.
@@ -218,6 +174,8 @@ func (s *session) continuePending(flags *pflag.FlagSet, args []string, configura
 	if strconv.Itoa(revisions.own.Version) != flags.Arg(1) || !revisions.own.Info.Status.IsPending() {
 		return nil, fmt.Errorf("somebody else has changed revision %s of %s", flags.Arg(1), revisions.name)
 	}
+	revisions.progress = progressOf(revisions.own)
+	configuration.KubeClient.(*kubeClient).goesForward = revisions.own.Info.Status != common.StatusPendingRollback
 	return revisions, nil
 }
 

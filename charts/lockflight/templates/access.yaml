@@ -16,6 +16,11 @@ aggregationRule:
   {{- end }}
   - matchLabels: {lockflight.dev/aggregate-to-access-{{ $level }}: "true"}
 {{- end }}
+{{- include "lockflight.part" (dict "root" . "name" "failure-logs" "to" (list "access-view" "access-operate")) }}
+- apiGroups: [""]
+  resources: [secrets]
+  resourceNames: [lockflight-failure-logs]
+  verbs: [get]
 {{- include "lockflight.part" (dict "root" . "name" "operate" "to" (list "access-operate" "access-edit")) }}
 - apiGroups: [""]
   resources: [pods]

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -20,6 +21,7 @@ from lockflight.adapters.helm_messages import (
     kept_message,
     refused_definitions_result,
     refused_result,
+    repeated_hooks,
     revision_of,
     unapproved_result,
     with_kept_definitions,
@@ -51,6 +53,7 @@ _CAPABILITIES_ARE_FRESH_FOR = timedelta(seconds=2)
 _AFTER_HELMS_TIMEOUT = 15.0
 _WAITS_FOR_A_HOOK = 3
 """Until the object of its last run is gone, until it has ended, and until it is gone itself."""
+_HOOKS_STOP_WITHIN = timedelta(minutes=5)
 _TESTS = re.compile(r"^TEST SUITE:\s+([-.a-z0-9]{1,253})\s*$", re.MULTILINE)
 _MOST_TESTS = 8
 
@@ -170,6 +173,7 @@ class HelmCli:
         if contents and (recorded is None or not recorded.has_contents(contents)):
             return HelmResult(HelmOutcome.FAILED, changed_revision_message(namespace, helm_release, revision))
         limits = _Limits.of(timeout, recorded.objects if recorded and hooks else (), "rollback")
+        resumption = _Resumption(HelmStatus.PENDING_ROLLBACK, f"Rollback to {revision}") if limits.has_hooks else None
         argv = [
             "rollback",
             helm_release,
@@ -177,9 +181,10 @@ class HelmCli:
             *(() if hooks else ("--no-hooks",)),
             *self._applying(timeout),
         ]
-        return await self._one_at_a_time(
-            namespace, helm_release, self._run_revision_action(namespace, helm_release, argv, limits, options=options)
+        action = self._run_revision_action(
+            namespace, helm_release, argv, limits, options=options, resumption=resumption
         )
+        return await self._one_at_a_time(namespace, helm_release, action)
 
     async def uninstall(
         self, namespace: str, helm_release: str, timeout: timedelta, *, options: ApplyOptions = DEFAULT_OPTIONS
@@ -206,9 +211,14 @@ class HelmCli:
             result = await self._run(step.namespace, args, limits, options=options)
             if result.interrupted:
                 result = await self._run(step.namespace, args, limits, separate_process=True, options=options)
-            return limits.failure(result) if result.code else HelmResult(HelmOutcome.SUCCEEDED)
+            return limits.result(result)
 
         return await self._one_at_a_time(step.namespace, name, run())
+
+    async def stop_hooks(self, namespace: str, helm_release: str) -> HelmResult:
+        """Delete the hooks and tests that still run, and wait until their pods are gone. It needs the engine."""
+        limits = _Limits(_HOOKS_STOP_WITHIN, _HOOKS_STOP_WITHIN)
+        return limits.result(await self._run(namespace, ["stop", helm_release], limits))
 
     async def unlock(self, namespace: str, helm_release: str, revision: int) -> None:
         """Mark a pending revision as failed; no effect if it is not pending. Raises PortError."""
@@ -273,12 +283,14 @@ class HelmCli:
                     "--hide-notes",
                     *self._applying(job.timeout),
                 ]
-                approval = _Approval(job)
+                approval, limits = _Approval(job), _Limits.of(job.timeout, job.approved.planned, "install", "upgrade")
+                status = HelmStatus.PENDING_INSTALL if job.revision == 1 else HelmStatus.PENDING_UPGRADE
                 result = await self._run_revision_action(
                     job.namespace,
                     job.helm_release,
                     argv,
-                    _Limits.of(job.timeout, job.approved.planned, "install", "upgrade"),
+                    limits,
+                    resumption=_Resumption(status, job.description) if limits.has_hooks else None,
                     labels=job.labels,
                     approve=approval.refuse,
                     options=job.options,
@@ -357,9 +369,7 @@ class HelmCli:
             if result.interrupted:
                 result = await self._run(namespace, args, limits, separate_process=True)
         log = await self._logs_of_tests(namespace, result)
-        if result.code == 0:
-            return HelmResult(HelmOutcome.SUCCEEDED, revision=revision_of(result), log=log)
-        return replace(limits.failure(result), log=log)
+        return replace(limits.result(result), revision=0 if result.code else revision_of(result), log=log)
 
     async def _logs_of_tests(self, namespace: str, result: Finished) -> str:
         """The logs of the pods that Helm names as tests, if they still exist."""
@@ -380,11 +390,12 @@ class HelmCli:
         labels: Mapping[str, str] | None = None,
         approve: Approve | None = None,
         options: ApplyOptions = DEFAULT_OPTIONS,
+        resumption: "_Resumption | None" = None,
     ) -> HelmResult:
         """Run an action that creates revisions, without leaving any of them pending.
 
         ``labels`` are those of its revision, which distinguish it from revisions that others create at the same
-        time.
+        time. ``resumption`` is for an action with hooks, which must not begin again after an interruption.
         """
         # Helm refuses to upgrade if somebody created a revision since then; other actions need the latest state.
         listed_version = self._storage.last_listed_version(namespace, helm_release) if argv[0] == "upgrade" else ""
@@ -399,17 +410,29 @@ class HelmCli:
         if argv[0] == "upgrade":
             listed_version = self._storage.last_listed_version(namespace, helm_release)
         own = _OwnRevision(argv[0], before.revision if before else 0, (labels or {}).get(PROMOTION_LABEL, ""))
+
+        async def attempt(unfinished: int, *, separate_process: bool = False) -> Finished:
+            """``unfinished``: the revision that an earlier attempt has left; 0 if none."""
+            nonlocal own
+            run = partial(self._run, namespace, limits=limits, separate_process=separate_process)
+            if not unfinished or resumption is None:
+                own = replace(own, before=max(own.before, unfinished))
+                seen = "" if separate_process else listed_version
+                return await run(argv, listed_version=seen, approve=approve, options=options)
+            own = replace(own, before=unfinished - 1)
+            self._check_lease()
+            await self._storage.set_status(namespace, helm_release, unfinished, resumption.status)
+            args = ["resume", helm_release, str(unfinished), "--description", resumption.description]
+            # The caller has compared the revision of a rollback with the one that it returns to.
+            checks = approve or (lambda _: None)
+            return await run([*args, *_timeout(limits.each_wait)], approve=checks, options=replace(options, kept=()))
+
         try:
-            result = await self._run(
-                namespace, argv, limits, listed_version=listed_version, approve=approve, options=options
-            )
+            result = await attempt(options.resumes)
             if result.interrupted:
-                # Another action may be the cause, so this one is repeated in a process of its own.
-                own_revision = await self._fail_pending_revision(namespace, helm_release, own)
-                own = replace(own, before=max(own.before, own_revision))
-                result = await self._run(
-                    namespace, argv, limits, separate_process=True, approve=approve, options=options
-                )
+                # Another action may be the cause, so this one goes on in a process of its own.
+                unfinished = await self._fail_pending_revision(namespace, helm_release, own)
+                result = await attempt(unfinished, separate_process=True)
         except asyncio.CancelledError:
             await finish_despite_cancellation(self._fail_pending_revision(namespace, helm_release, own))
             raise
@@ -417,9 +440,9 @@ class HelmCli:
             revision = revision_of(result)
             if not revision and argv[0] != "uninstall":
                 revision = await self._fail_pending_revision(namespace, helm_release, own)
-            return HelmResult(HelmOutcome.SUCCEEDED, kept_message(result), revision)
+            return replace(limits.result(result), message=kept_message(result), revision=revision)
         revision = await self._fail_pending_revision(namespace, helm_release, own)
-        return replace(limits.failure(result), revision=revision)
+        return replace(limits.result(result), revision=revision)
 
     async def _recorded_objects(
         self, namespace: str, helm_release: str, revision: Revision | None
@@ -521,10 +544,27 @@ class _Limits:
         runs = sum(action in event for obj in objects for event in hook_events(obj) for action in actions)
         return cls(timeout, timeout * (1 + _WAITS_FOR_A_HOOK * runs))
 
+    @property
+    def has_hooks(self) -> bool:
+        return self.whole > self.each_wait
+
+    def result(self, result: Finished) -> HelmResult:
+        """The result of an action that has ended."""
+        outcome = self.failure(result) if result.code else HelmResult(HelmOutcome.SUCCEEDED)
+        return replace(outcome, repeated_hooks=repeated_hooks(result))
+
     def failure(self, result: Finished) -> HelmResult:
         """The result of an action that has failed."""
         limit = self.whole if result.timed_out else self.each_wait
         return HelmResult(HelmOutcome.FAILED, failure_message(result, limit), summary=failure_summary(result, limit))
+
+
+@dataclass(frozen=True, slots=True)
+class _Resumption:
+    """What the engine needs to finish a revision that is marked as failed."""
+
+    status: HelmStatus
+    description: str
 
 
 @dataclass(slots=True)

@@ -12,6 +12,8 @@ from lockflight.ports.helm import HelmOutcome, HelmResult
 
 _MAX_ERROR_LENGTH = 2_048
 _REVISION = re.compile(r"^REVISION: ([0-9]+)\s*$", re.MULTILINE)
+_REPEATED = re.compile(r"^REPEATED: (\S+)$", re.MULTILINE)
+_MAX_HOOK_NAME = 253
 _KEPT = re.compile(r"^KEPT: (\S+)$", re.MULTILINE)
 _HOW_TO_GRANT = (
     "add it to deployer.extraRules of the chart lockflight-stack, or ask the platform team to do so; lockflight stack "
@@ -40,6 +42,11 @@ def revision_of(result: Finished) -> int:
 def kept_message(result: Finished) -> str:
     """Names the objects that the Helm engine did not delete because of their data; empty if there are none."""
     return describe_kept(_KEPT.findall(result.out.decode(errors="replace")))
+
+
+def repeated_hooks(result: Finished) -> tuple[str, ...]:
+    """The hooks that the Helm engine had to run again after an interruption."""
+    return tuple(name[:_MAX_HOOK_NAME] for name in _REPEATED.findall(result.out.decode(errors="replace")))
 
 
 def failure_message(result: Finished, timeout: timedelta) -> str:

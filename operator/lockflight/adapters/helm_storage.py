@@ -159,7 +159,7 @@ class HelmStorage:
         await self._set_status(namespace, helm_release, revision, HelmStatus.FAILED, _ABANDONED)
 
     async def set_status(self, namespace: str, helm_release: str, revision: int, status: HelmStatus) -> None:
-        """End a pending revision, or supersede a deployed one. Raises like ``unlock``, also if it is neither."""
+        """End a pending revision, supersede a deployed one, or reopen a failed one. Raises like ``unlock`` if not."""
         if not await self._set_status(namespace, helm_release, revision, status, ""):
             msg = f"somebody else has changed revision {revision} of {helm_release} in {namespace}"
             raise ConflictError(msg)
@@ -172,7 +172,7 @@ class HelmStorage:
         path = secrets_path(namespace, f"sh.helm.release.v1.{helm_release}.v{revision}")
         secret = await self._client.get(path, impersonate=user)
         before = _status(secret["metadata"].get("labels") or {})
-        if not (before is HelmStatus.DEPLOYED if status is HelmStatus.SUPERSEDED else before.pending):
+        if not _may_follow(before, status):
             return False
         text = (secret.get("data") or {}).get("release", "")
         try:
@@ -332,6 +332,12 @@ def _before_tests(hook: Mapping[str, Any]) -> Mapping[str, Any]:
     is_stated = "helm.sh/hook-delete-policy" in (hook.get("manifest") or "")
     is_test = hook.get("events") == ["test"]
     return {**hook, "delete_policies": None} if is_test and has_default and not is_stated else hook
+
+
+def _may_follow(before: HelmStatus, status: HelmStatus) -> bool:
+    if status is HelmStatus.SUPERSEDED:
+        return before is HelmStatus.DEPLOYED
+    return before is HelmStatus.FAILED if status.pending else before.pending
 
 
 def _with_status(text: str, status: HelmStatus, description: str) -> str:

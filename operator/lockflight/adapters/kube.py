@@ -13,7 +13,7 @@ from pydantic import ValidationError
 
 from lockflight.adapters.api_client import MERGE_PATCH, AlreadyExistsError, KubeClient, path_of
 from lockflight.adapters.replacing import Replacements
-from lockflight.adapters.target import Jobs, LiveObjects
+from lockflight.adapters.target import Jobs, LiveObjects, PodLogs
 from lockflight.adapters.versioned import Items, VersionedLists, read_versions
 from lockflight.api.common import (
     API_VERSION,
@@ -60,6 +60,7 @@ class KubeCluster:
         self._namespaced_rbac: tuple[Items, Mapping[str, RbacObjects]] = ((), {})
         self._large_lists: SizedCache[str, tuple[AnyObject, ...]] = SizedCache(_MAX_LARGE_LIST_BYTES)
         self._jobs = Jobs(client, clock)
+        self._logs = PodLogs(client)
         self._rights: OrderedDict[tuple[Any, ...], tuple[datetime, bool]] = OrderedDict()
 
     async def get(self, kind: str, namespace: str, name: str) -> AnyObject | None:
@@ -200,6 +201,10 @@ class KubeCluster:
     async def warnings(self, namespace: str) -> Sequence[Mapping[str, Any]]:
         """The warning events in a target namespace, and all events of claims. Raises PortError."""
         return await self._live.warnings(namespace)
+
+    async def container_log(self, namespace: str, pod: str, container: str, *, previous: bool) -> str:
+        """The end of a container's log, read as the deployer. Raises PortError."""
+        return await self._logs.tail(namespace, pod, container, previous=previous)
 
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         """The result of applying ``obj`` again with Helm: a dry run as its deployer. Raises PortError."""

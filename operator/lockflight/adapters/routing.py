@@ -60,6 +60,11 @@ class AnyTarget:
         target, name = self._target_of(namespace)
         return await target.warnings(name)
 
+    async def container_log(self, namespace: str, pod: str, container: str, *, previous: bool) -> str:
+        """The end of a container's log."""
+        target, name = self._target_of(namespace)
+        return await target.container_log(name, pod, container, previous=previous)
+
     async def reapplied(self, namespace: str, obj: Mapping[str, Any]) -> Mapping[str, Any]:
         """A dry run of applying an object again."""
         target, name = self._target_of(namespace)

@@ -241,7 +241,7 @@ class PodLogs:
         parts = []
         for name in names:
             try:
-                text = await self._tail(namespace, str(pod["metadata"]["name"]), name)
+                text = await self.tail(namespace, str(pod["metadata"]["name"]), name)
             except PortError as problem:
                 text = _unreadable_log(problem)
             parts.append(f"== {name}\n{text}" if len(names) > 1 else text)
@@ -253,11 +253,14 @@ class PodLogs:
         query = {"labelSelector": f"batch.kubernetes.io/job-name={job}", "limit": "50"}
         return items_of(await self._client.get(path, query, impersonate=deployer_user(namespace)))
 
-    async def _tail(self, namespace: str, pod: str, container: str) -> str:
+    async def tail(self, namespace: str, pod: str, container: str, *, previous: bool = False) -> str:
+        """The log of one container or, with ``previous``, of its run before the last restart. Raises PortError."""
         path = path_of("api", "v1", "namespaces", namespace, "pods", pod, "log")
         text = b""
         for lines in _LINES:
             query = {"container": container, "tailLines": lines, "limitBytes": str(_BYTES)}
+            if previous:
+                query["previous"] = "true"
             # The node should enforce the limit; it is enforced here as well.
             text = await self._client.text(
                 path, query, limit=_BYTES, seconds=_SECONDS, impersonate=deployer_user(namespace)

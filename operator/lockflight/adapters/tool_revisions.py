@@ -31,7 +31,10 @@ class ToolRevisions:
         self._history_max = history_max
 
     async def begin(self, namespace: str, new: NewRevision) -> None:
-        """Add a pending revision. Raises ConflictError if its number is taken."""
+        """Add a pending revision, or reopen a resumed one. Raises ConflictError if its number is taken."""
+        if new.is_resumed:
+            await self._storage.set_status(namespace, new.helm_release, new.revision, new.status)
+            return
         now, name = datetime.now(UTC), new.helm_release
         labels = {"owner": "helm", "name": name, "version": str(new.revision), "status": new.status.value}
         secret = {

@@ -120,6 +120,10 @@ class AnyTools:
         local = replace(step, namespace=namespace_in(step.namespace))
         return await self._helm(step.namespace).run_step(local, "hooks", [f"--event={event}"], count)
 
+    async def stop_hooks(self, namespace: str, helm_release: str) -> HelmResult:
+        """Delete the hooks and tests that still run, and wait until their pods are gone."""
+        return await self._helm(namespace).stop_hooks(namespace_in(namespace), helm_release)
+
     async def apply_own(self, step: RevisionStep, objects: Sequence[Manifest]) -> HelmResult:
         """Apply some objects of a pending revision."""
         local = replace(step, namespace=namespace_in(step.namespace))

@@ -39,6 +39,7 @@ from lockflight.api.common import (
 )
 from lockflight.api.coverage import Coverage
 from lockflight.api.deployer import ToolStatus
+from lockflight.api.failure_log import FailureLog
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
 from lockflight.api.removals import MAX_GENERATED, GeneratedKeys, Removals
@@ -259,6 +260,9 @@ class Execution(Schema):
     )
 
 
+MAX_REPEATED_HOOKS = 16
+
+
 class ComponentStatus(Schema):
     """One Helm release of this promotion."""
 
@@ -282,6 +286,10 @@ class ComponentStatus(Schema):
     tool: ToolStatus | None = Field(None, description="With Argo CD or Flux: the tool's object and the artifact.")
     kept: Annotated[tuple[KeptField, ...], Field(max_length=MAX_REPLACED)] | None = Field(
         None, description="Fields that its rollback leaves as they are, because Kubernetes does not let them return."
+    )
+
+    repeated_hooks: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_REPEATED_HOOKS)] | None = Field(
+        None, description="Hooks, as KIND/NAME, that ran a second time because of an interruption."
     )
 
     @property
@@ -475,6 +483,7 @@ class PromotionStatus(Schema):
     left: RunningComponents | None = Field(
         None, description="After a failure or an abort that changed the target: what ran there when it ended."
     )
+    failure_log: FailureLog | None = None
     route: RouteStatus | None = None
     authorization: Authorization | None = None
     artifacts: Annotated[tuple[CheckedArtifact, ...], Field(max_length=MAX_ARTIFACTS)] | None = Field(

@@ -33,6 +33,8 @@ class HelmResult:
     """For a test: the end of its pods' logs, if they still exist. May contain secret values."""
     summary: str = ""
     """A description of the failure without Helm's output, so that it cannot contain values."""
+    repeated_hooks: tuple[str, ...] = field(default=(), kw_only=True)
+    """The hooks, as KIND/NAME, that an interrupted action had started, and that had to run again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +48,8 @@ class ApplyOptions:
     """The only objects with data that the Helm engine deletes, as ``spec.deleteData`` of a Release names them."""
     kept: tuple[KeptValue, ...] = ()
     """For a rollback: what is applied and recorded instead of the fields that cannot return."""
+    resumes: int = field(default=0, kw_only=True)
+    """The failed revision of an interrupted attempt, to be finished instead of adding one. It needs the Helm engine."""
 
 
 DEFAULT_OPTIONS: Final = ApplyOptions()

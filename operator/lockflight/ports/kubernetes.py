@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 from lockflight.api.kinds import AnyObject
 from lockflight.policy.access.guard import TargetNamespace
@@ -189,6 +189,15 @@ class Target(Protocol):
 
     async def job_result(self, namespace: str, name: str, timeout: timedelta) -> "JobResult":
         """Wait until the Job has finished, ``timeout`` has passed, or the Job clearly cannot start."""
+        ...
+
+
+@runtime_checkable
+class ReadsLogs(Protocol):
+    """An implementation of ``Target`` that can read the logs of containers."""
+
+    async def container_log(self, namespace: str, pod: str, container: str, *, previous: bool) -> str:
+        """The end of the log, as text, read as the deployer. ``previous``: of the run before its last restart."""
         ...
 
 

@@ -39,6 +39,8 @@ class NewRevision:
     values: Mapping[str, Any]
     objects: Sequence[Manifest]
     """With hooks, tests, and all else that stays out of the artifact."""
+    is_resumed: bool = field(default=False, kw_only=True)
+    """Whether an interrupted attempt has recorded it already, and it is marked as failed since."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +87,7 @@ class Tools(Protocol):
         ...
 
     async def begin_revision(self, namespace: str, revision: NewRevision) -> None:
-        """Add a pending revision to Helm's storage. Raises ConflictError if its number is taken."""
+        """Add a pending revision to Helm's storage, or reopen a resumed one. Raises ConflictError if it cannot."""
         ...
 
     async def end_revision(self, namespace: str, helm_release: str, revision: int, *, deployed: bool) -> None:
@@ -115,11 +117,23 @@ class HelmSteps(Protocol):
         ...
 
     async def run_hooks(self, step: RevisionStep, event: str) -> HelmResult:
-        """Stop hooks that failed revisions left running, and run those for ``event``, which may be empty."""
+        """Stop hooks that failed revisions left running, and run those for ``event``, which may be empty.
+
+        A hook that has begun for this revision is waited for, and one that has succeeded is left out.
+        """
         ...
 
     async def apply_own(self, step: RevisionStep, objects: Sequence[Manifest]) -> HelmResult:
         """Apply these objects of the revision as Helm does, and wait until they are ready."""
+        ...
+
+
+@runtime_checkable
+class StopsHooks(Protocol):
+    """An implementation of ``HelmSteps`` that can end hooks without another action."""
+
+    async def stop_hooks(self, namespace: str, helm_release: str) -> HelmResult:
+        """Delete the hooks and tests that still run. Succeeds when their pods are gone."""
         ...
 
 

@@ -7,11 +7,12 @@ from datetime import tzinfo
 from typing import Final
 
 from lockflight.api import reasons
-from lockflight.api.address import cluster_of
+from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import find
 from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.failure_log import FAILURE_LOGS, FailureLog
 from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.removals import Effect
@@ -323,6 +324,7 @@ def _only(roles: Sequence[str]) -> str:
 MARKS: Final = {Outcome.PASSED: "✓", Outcome.NOT_APPLICABLE: "·", Outcome.WAITING: "…", Outcome.DENIED: "✗"}
 _ORDER = (Outcome.DENIED, Outcome.WAITING, Outcome.PASSED, Outcome.NOT_APPLICABLE)
 _LOG_LINES = 10
+_REPEATED = "it ran again, because it could not be continued after an interruption"
 
 PROGRESS_HEADERS: Final = ("what", "state", "revision", "message")
 """The columns of ``progress``."""
@@ -459,6 +461,7 @@ def progress(promotion: Promotion) -> list[tuple[str, str, str, str]]:
         return []
     rows: list[tuple[str, str, str, str]] = [(f"cluster {w.cluster}", w.state, "-", "") for w in status.waves]
     rows += [(c.helm_release, c.state, str(c.revision or "-"), c.message) for c in status.components]
+    rows += [(f"hook {name}", "Repeated", "-", _REPEATED) for c in status.components for name in c.repeated_hooks or ()]
     rows += [(c.name, c.state.value, "-", describe_canary(c)) for c in status.canaries or ()]
     rows += [(f"step {s.name}", s.state, "-", s.message or f"result to be reported by {s.role}") for s in status.steps]
     rows += [
@@ -473,10 +476,22 @@ def progress(promotion: Promotion) -> list[tuple[str, str, str, str]]:
 
 
 def logs(promotion: Promotion) -> Iterator[tuple[str, list[str]]]:
-    """The last lines of the logs of failed verifications, each with a title."""
+    """The last lines of the logs of what has failed, or the command that prints them, each with a title."""
+    if log := promotion.status.failure_log:
+        title = f"Log of container {log.container} in pod {log.pod}"
+        yield title, log.text.splitlines()[-_LOG_LINES:] if log.text else _how_to_read(log)
     for row in promotion.status.verification:
         if row.state == "Failed" and row.log:
             yield f"Log of verification {row.name}", row.log.splitlines()[-_LOG_LINES:]
+
+
+def _how_to_read(log: FailureLog) -> list[str]:
+    cluster, namespace = cluster_of(log.target or ""), namespace_in(log.target or "")
+    template = f'{{{{index .data "{log.secret_key}" | base64decode}}}}'
+    return [
+        f"It can have the data of customers. If you may read logs {f'in cluster {cluster}' if cluster else 'there'}:",
+        f"kubectl -n {namespace} get secret {FAILURE_LOGS} -o go-template='{template}'",
+    ]
 
 
 def gates(

@@ -11,6 +11,7 @@ from lockflight.api.add_ons import IMPERSONATION_ROLES
 from lockflight.api.common import GROUP
 from lockflight.api.deployer import tool_account
 from lockflight.api.environment_rules import AccessLevel
+from lockflight.api.failure_log import FAILURE_LOGS
 from lockflight.api.routine import ON_CALL_VERB
 
 _READS: Final = frozenset({"get", "list", "watch"})
@@ -147,7 +148,7 @@ def access_level(rules: Iterable[Mapping[str, Any]]) -> AccessLevel | None:
         (str(group), str(resource), str(verb))
         for rule in rules
         for group in rule.get("apiGroups") or ()
-        for resource in rule.get("resources") or ()
+        for resource in _resources_of(rule)
         for verb in rule.get("verbs") or ()
     }
     limited = _OF_ON_CALL if permissions >= _OF_ON_CALL else frozenset()
@@ -244,6 +245,14 @@ def binding_subjects(binding: Mapping[str, Any]) -> Iterator[RbacSubject]:
         if len(account) == 4:
             kind, namespace, name = "ServiceAccount", account[2], account[3]
         yield RbacSubject(kind, name, namespace if kind == "ServiceAccount" else "")
+
+
+def _resources_of(rule: Mapping[str, Any]) -> Iterable[str]:
+    """Whoever may only get the Secret with the logs of failures reads no more than logs."""
+    gets_secrets = list(rule.get("resources") or ()) == ["secrets"] and list(rule.get("verbs") or ()) == ["get"]
+    if gets_secrets and list(rule.get("resourceNames") or ()) == [FAILURE_LOGS]:
+        return ["pods/log"]
+    return rule.get("resources") or ()
 
 
 def _permission_level(group: str, resource: str, verb: str) -> AccessLevel | None:

@@ -42,12 +42,13 @@ class OutsideSteps:
         # A rollback does not repeat what has run and is gone.
         self._objects = [obj for obj in objects if new.status is not HelmStatus.PENDING_ROLLBACK or not runs_once(obj)]
         self._taken_from_tool: Collection[Ref] = ()
+        self.repeated_hooks: tuple[str, ...] = ()
 
     async def run_pre_hooks(self, *, stops_earlier: bool) -> None:
         """``stops_earlier``: a failed revision may have left hooks running."""
         event = self._event("pre")
         if event or self._event("post"):
-            # Resuming would make a new revision: hooks would run again, or those of an upgrade for an installation.
+            # While nobody watches a hook, it may end and be deleted. It would then have to run again.
             self._steps.sit_out_outages()
         if event or stops_earlier:
             await self._run_hooks(event, "; nothing was pinned, and only hooks were applied")
@@ -101,6 +102,7 @@ class OutsideSteps:
 
     async def _run(self, subject: str, work: Callable[[], Awaitable[HelmResult]], note: str) -> None:
         result = await self._steps.apart(f"{subject}: Lockflight waits for them", work)
+        self.repeated_hooks += result.repeated_hooks
         if result.outcome is not HelmOutcome.SUCCEEDED:
             summary = f"{subject} failed: {result.summary}" if result.summary else f"{subject} failed"
             raise HelmError(replace(result, summary=summary), note)

@@ -33,6 +33,7 @@ from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.chart_values import seal_metrics_servers, seal_trust_roots
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.live_objects import read_revisions, recorded_revisions
+from lockflight.workflow.helm.failure_log import ContainerLog, read_failure_log
 from lockflight.workflow.helm.pin import Component
 from lockflight.workflow.helm.start_problems import Awaited, may_have_secrets, read_start_problems
 from lockflight.workflow.plans.rendering import redact
@@ -77,6 +78,8 @@ class Run:
     change: ChangeRequest | None
     snapshot: Snapshot | None = None
     """What was read when this process began or resumed the execution."""
+    log_of_job: ContainerLog | None = None
+    """Of a Job or a hook that failed during the last action. Its pods may be gone when the action ends."""
 
     @property
     def target_history(self) -> TargetHistory:
@@ -370,6 +373,7 @@ async def with_causes(run: Run, awaited: Awaited, action: Awaitable[HelmResult],
     async with _watching(run, watch):
         result = await action
     if succeeded(result):
+        run.log_of_job = None
         return result
     problems = watch.last_seen
     has_applied = bool(result.revision) or awaited.action == "test"
@@ -428,6 +432,7 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
                 continue
             text = tool or run.deployer
             if problems:
+                await _remember_log_of_job(run, watch.awaited, problems)
                 subject = watch.subject or tool.partition(": ")[0] or run.deployer
                 text = f"{subject}: {_causes(run, problems)}"
             text = truncate(text, 512)
@@ -441,6 +446,12 @@ async def _watch_pods(run: Run, watch: _PodWatch, ended: asyncio.Event) -> None:
         reported = now
     if reported:
         run.status = run.status.with_fields(waits_for=run.deployer)
+
+
+async def _remember_log_of_job(run: Run, awaited: Awaited, problems: Sequence[PodProblem]) -> None:
+    """A verification keeps its own log."""
+    if run.log_of_job is None and awaited.action != "test" and any(each.kind != STARTING for each in problems):
+        run.log_of_job = await read_failure_log(run.deps, awaited, problems, only_failed_jobs=True)
 
 
 def _tool_progress(run: Run) -> str:

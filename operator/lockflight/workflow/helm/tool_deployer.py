@@ -105,15 +105,16 @@ class ToolDeployer:
             except ActionError as error:
                 return self._failure(error)
             number = prepared.revision.revision
+            outside = OutsideSteps(self._deps, steps, action, self._component.site(self._tool), prepared.revision)
             try:
-                await self._deploy(steps, action, prepared, before)
+                await self._deploy(steps, outside, action, prepared, before)
                 result = HelmResult(HelmOutcome.SUCCEEDED, revision=number)
             except ActionError as error:
                 result = self._failure(error, number)
             except RefusedError as error:
                 result = self._failure(ActionError(f"the API server refused a request: {error}"), number)
             await tools.end_revision(namespace, name, number, deployed=result.outcome is HelmOutcome.SUCCEEDED)
-            return result
+            return replace(result, repeated_hooks=outside.repeated_hooks)
 
     def _failure(self, error: ActionError, revision: int = 0) -> HelmResult:
         result, note = error.result(revision), self._lasting_changes
@@ -131,11 +132,15 @@ class ToolDeployer:
             raise ActionError(problem.message)
         new = await (self._upgrade(action) if isinstance(action, HelmJob) else self._rollback(action))
         new = replace(new, objects=[with_kept(obj, action.options.kept) for obj in new.objects])
+        if resumed := action.options.resumes:
+            new = replace(new, revision=resumed, is_resumed=True)
         if cause := unsupported_objects(new.objects, tool.type, has_engine=self._deps.has_helm_steps):
             msg = f"{tool.type.product} cannot deploy {cause}"
             raise ActionError(msg)
         kinds = await self._deps.helm.cluster_kinds(component.namespace)
         artifact = await asyncio.to_thread(build_artifact, site, new.objects, kinds)
+        if resumed and short_digest(artifact.digest) != component.revision(resumed).artifact:
+            raise ActionError(changed_revision_message(component.namespace, component.helm_release, resumed))
         status = ToolStatus.of(tool, found.name, tool.repository or found.repository, artifact.digest)
         return _Prepared(replace(new, labels={**new.labels, **tool_labels(tool, artifact.digest)}), artifact, status)
 
@@ -196,8 +201,16 @@ class ToolDeployer:
             description=job.description,
             chart=chart,
             values=job.values,
-            objects=await self._objects(job, chart),
+            objects=await (self._objects_so_far(job) if job.options.resumes else self._objects(job, chart)),
         )
+
+    async def _objects_so_far(self, job: HelmJob) -> Sequence[Manifest]:
+        """What the interrupted attempt has rendered. Its hooks have these names, and may have used these passwords."""
+        recorded = await self._deps.helm.recorded(job.namespace, job.helm_release, job.options.resumes)
+        place = namespace_in(job.namespace)
+        if recorded is None or job.approved.find_difference(recorded.objects, place, job.revision) is not None:
+            raise ActionError(changed_revision_message(job.namespace, job.helm_release, job.options.resumes))
+        return recorded.objects
 
     async def _rollback(self, rollback: Rollback) -> NewRevision:
         earlier, namespace = rollback.revision, self._component.namespace
@@ -278,10 +291,11 @@ class ToolDeployer:
             return Failed(str(error))
         return None
 
-    async def _deploy(self, steps: Action, action: HelmJob | Rollback, prepared: _Prepared, before: _Records) -> None:
+    async def _deploy(
+        self, steps: Action, outside: OutsideSteps, action: HelmJob | Rollback, prepared: _Prepared, before: _Records
+    ) -> None:
         status, namespace = prepared.status, self._component.namespace
         refs = [ref_of(obj, namespace) for obj in prepared.objects]
-        outside = OutsideSteps(self._deps, steps, action, self._component.site(self._tool), prepared.revision)
         failed = (objects for revision, objects in before if revision != self._component.running)
         await outside.run_pre_hooks(stops_earlier=self._deps.has_helm_steps and any(map(deployment_hooks, failed)))
         await steps.unpin_tools(keep=self._tool)

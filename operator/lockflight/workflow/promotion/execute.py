@@ -24,7 +24,6 @@ from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import (
     helm_lock_message,
     newest_revision,
-    next_revision,
     revision_for_charts,
     rollback_targets,
 )
@@ -45,6 +44,13 @@ from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.related_applications import verified_alongside
 from lockflight.workflow.helm.deployers import deployer_for
 from lockflight.workflow.helm.go_back import with_kept_fields
+from lockflight.workflow.helm.interrupted import (
+    Interrupted,
+    expect_revision,
+    find_interrupted,
+    record_repeated_hooks,
+    resuming,
+)
 from lockflight.workflow.helm.prepare import approve_component, limit_secrets, reclaim_fields
 from lockflight.workflow.helm.pruning import has_lost_objects, plan_transfer, prune, uninstall_component
 from lockflight.workflow.helm.replace import replace_for_rollback, replace_for_upgrade, replace_unbound_claims
@@ -297,7 +303,7 @@ async def _note_artifacts(run: PlannedRun, targets: Mapping[str, Revision | None
     for component in run.planned.plan.components:
         if not _is_deployed(run, component, targets):
             name, target = component.helm_release, targets.get(component.helm_release)
-            action = await _action_for(run, component, target)
+            action = await _action_for(run, component, target, await find_interrupted(run, name, target))
             if not isinstance(action, str):
                 deployer = await deployer_for(run.deps, run.component(name), run.effective, action)
                 await run.record_tool(name, await deployer.intent(action))
@@ -411,12 +417,13 @@ async def _apply_component(
         if not last_revision.promotion_uid:
             return HelmResult(HelmOutcome.FAILED, helm_lock_message(last_revision, run.namespace))
         await run.clear_lock(last_revision)
-    await run.expect(component.helm_release, next_revision(run.revisions, component.helm_release))
     # A revision that Helm's history no longer has is applied again from the chart.
     target = targets.get(component.helm_release) if run.promotion.spec.action is Action.ROLLBACK else None
-    action = await _action_for(run, component, target)
+    interrupted = await find_interrupted(run, component.helm_release, target)
+    action = await _action_for(run, component, target, interrupted)
     if isinstance(action, str):
         return HelmResult(HelmOutcome.FAILED, action)
+    await expect_revision(run, component.helm_release, action, interrupted)
     if isinstance(action, HelmJob):
         not_replaced = await replace_for_upgrade(run, component, action)
     else:
@@ -440,18 +447,29 @@ async def _apply_component(
 
 
 async def _action_for(
-    run: PlannedRun, component: PlannedComponent, target: Revision | None
+    run: PlannedRun, component: PlannedComponent, target: Revision | None, interrupted: Interrupted | None
 ) -> HelmJob | Rollback | str:
     """How to get to ``target`` or, without one, to the plan; or why that would not be what was approved."""
-    action = run.rollback_to(target) if target is not None else await _upgrade_job(run, component)
+    if interrupted is not None:
+        earlier = tuple(each for each in run.revisions if each != interrupted.revision)
+        first_attempt = await _action_after(run, component, target, earlier)
+        if not isinstance(first_attempt, str) and (resumed := await resuming(run, interrupted, first_attempt)):
+            return resumed
+    return await _action_after(run, component, target, run.revisions)
+
+
+async def _action_after(
+    run: PlannedRun, component: PlannedComponent, target: Revision | None, revisions: tuple[Revision, ...]
+) -> HelmJob | Rollback | str:
+    number = revision_for_charts(revisions, component.helm_release)
+    action = run.rollback_to(target) if target is not None else await _upgrade_job(run, component, number)
     if isinstance(action, str) or run.promotion.spec.action is not Action.ROLLBACK:
         return action
     return await with_kept_fields(run, component.helm_release, action)
 
 
-async def _upgrade_job(run: PlannedRun, component: PlannedComponent) -> HelmJob | str:
+async def _upgrade_job(run: PlannedRun, component: PlannedComponent, revision: int) -> HelmJob | str:
     """How to install or upgrade a component, or why that would not be what was approved."""
-    revision = revision_for_charts(run.revisions, component.helm_release)
     approved = await approve_component(run, component, revision)
     if isinstance(approved, str):
         return approved
@@ -481,6 +499,7 @@ async def _run_deployer(
         result = await with_causes(run, awaited, deployer.apply(action, partial(run.seal_tool, name)))
     finally:
         run.running.helm_release = None
+    await record_repeated_hooks(run, name, result.repeated_hooks)
     if isinstance(action, HelmJob) and result.summary:
         located = run.planned.approved[component.name].of(action.revision).locate(result.message)
         if located:

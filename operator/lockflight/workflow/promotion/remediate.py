@@ -10,7 +10,7 @@ from lockflight.api.common import STACK_LABEL, find
 from lockflight.api.promotion import Action, ComponentStatus, Phase
 from lockflight.api.running import RunningComponent
 from lockflight.policy.environments.pruning import describe_kept
-from lockflight.policy.environments.revisions import helm_lock_message, newest_revision, next_revision
+from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
 from lockflight.policy.environments.running import describe_components, is_mixed
 from lockflight.policy.environments.waves import clusters_with_release, describe_waves, end_waves
 from lockflight.policy.environments.way_back import WayBack, way_back
@@ -26,6 +26,13 @@ from lockflight.ports.helm import HelmResult
 from lockflight.workflow.audit import trail
 from lockflight.workflow.helm.deployers import deploy, halt_tools
 from lockflight.workflow.helm.go_back import with_kept_fields
+from lockflight.workflow.helm.interrupted import (
+    expect_revision,
+    find_interrupted,
+    record_repeated_hooks,
+    resuming,
+    stop_hooks,
+)
 from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.helm.pruning import (
     find_donors,
@@ -41,6 +48,7 @@ from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.helm.take_over import why_not_uninstall
 from lockflight.workflow.live.what_runs import describe_what_runs
 from lockflight.workflow.promotion import canaries, external
+from lockflight.workflow.promotion.failure_log import keep_failure_log
 from lockflight.workflow.promotion.phases import finished_status, progress_conditions
 
 Remediation = Literal["None", "Rollback", "Uninstall", "Hold"]
@@ -85,6 +93,8 @@ async def remediate(run: Run, failure: Failure | None) -> None:
         await run.deps.audit.seal(run.promotion.metadata.namespace, entry)
     kept: list[str] = []
     problems = await _carry_out(run, remediation, kept)
+    if failure.aborted:
+        await stop_hooks(run)
     if problems and await _is_namespace_deleted(run):
         deleted, problems = True, [_namespace_deleted_message(run)]
     elif remediation != "None":
@@ -94,6 +104,8 @@ async def remediate(run: Run, failure: Failure | None) -> None:
 
 async def _decide_and_record(run: Run, failure: Failure, *, is_bound: bool) -> tuple[Remediation, Failure]:
     """Choose the remediation, and write that intent. The failure that is returned says if there is no way back."""
+    if is_bound and not _gives_way(run, failure):
+        await keep_failure_log(run)
     way = way_back(run.target_history, undoing={run.promotion.metadata.uid})
     remediation: Remediation = "Hold"
     if is_bound and not _gives_way(run, failure):
@@ -332,7 +344,6 @@ async def _undo_component(run: Run, row: ComponentStatus, kept: list[str]) -> st
         result = await with_causes(run, Awaited(run.namespace, row.helm_release, "delete"), removal)
     else:
         action, description = "rollback", f"rollback of {row.helm_release} to revision {row.previous_revision}"
-        await run.expect(row.helm_release, next_revision(run.revisions, row.helm_release))
         await reclaim_fields(
             run.deps, run.namespace, row.helm_release, run.revisions, run.effective, keeps_secrets=True
         )
@@ -357,13 +368,19 @@ async def _roll_back(run: Run, status: ComponentStatus) -> HelmResult:
     rows = run.status.components
     targets = {row.helm_release: run.component(row.helm_release).revision(row.previous_revision) for row in rows}
     rollback = await with_kept_fields(run, status.helm_release, run.rollback_to(targets[status.helm_release]))
+    interrupted = await find_interrupted(run, status.helm_release, rollback.revision)
+    if interrupted is not None:
+        rollback = await resuming(run, interrupted, rollback) or rollback
+    await expect_revision(run, status.helm_release, rollback, interrupted)
     if not_replaced := await replace_for_rollback(run, status.helm_release, status.previous_revision):
         return not_replaced
     component = await plan_transfer(run, status.helm_release, rollback, targets.values())
     if isinstance(component, HelmResult):
         return component
     action = deploy(run.deps, component, run.effective, rollback, partial(run.record_tool, status.helm_release))
-    return await with_causes(run, Awaited(run.namespace, status.helm_release, "rollback"), action)
+    result = await with_causes(run, Awaited(run.namespace, status.helm_release, "rollback"), action)
+    await record_repeated_hooks(run, status.helm_release, result.repeated_hooks)
+    return result
 
 
 async def _finish_remediation(

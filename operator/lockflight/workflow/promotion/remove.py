@@ -9,6 +9,7 @@ from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
+from lockflight.workflow.helm.interrupted import record_repeated_hooks
 from lockflight.workflow.helm.pruning import uninstall_component
 from lockflight.workflow.helm.run import Failure, Run, seal_intent, succeeded, with_causes
 from lockflight.workflow.helm.start_problems import Awaited
@@ -109,4 +110,5 @@ async def _uninstall(run: Run, name: str, kept: list[str]) -> HelmResult:
         result = await with_causes(run, Awaited(run.namespace, name, "delete"), removal)
     finally:
         run.running.helm_release = None
+    await record_repeated_hooks(run, name, result.repeated_hooks)
     return run.timed("uninstall", result, (clock.now() - started_at).total_seconds())

@@ -16,6 +16,7 @@ from lockflight.policy.terms.plan import Ref, deployer_user
 from lockflight.ports.errors import NotLeaderError, PortError, UnreachableError
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
+from lockflight.workflow.helm.interrupted import record_repeated_hooks
 from lockflight.workflow.helm.run import Failure, PlannedRun, succeeded, with_causes
 from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.runtime.status import truncate
@@ -120,6 +121,7 @@ async def _run_helm_tests(run: PlannedRun, timeout: timedelta, subject: str) -> 
             result = await with_causes(run, Awaited(run.namespace, component.helm_release, "test"), tests, subject)
         finally:
             run.running.helm_release = None
+        await record_repeated_hooks(run, component.helm_release, result.repeated_hooks)
         logs += [f"= {component.helm_release}\n{result.log}"] if result.log else []
         if not succeeded(result):
             return False, f"helm test {component.helm_release}: {result.message}", "\n".join(logs)
