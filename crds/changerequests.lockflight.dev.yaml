@@ -2097,6 +2097,11 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    securityImpact:
+                      description: Impact on security, for an emergency that left its assessment to the review.
+                      maxLength: 1024
+                      pattern: \S
+                      type: string
                     summary:
                       description: What happened and what was learned.
                       maxLength: 1024

@@ -39,6 +39,12 @@ def _settles(stack: Stack, change: str, gate: str) -> None:
     eventually(lambda: gate not in _owed(stack, change), f"{gate} of {change} to be settled")
 
 
+def _run_as_told(stack: Stack, person: str, kind: str, name: str, field: str) -> None:
+    """Run the kubectl command in a field of the status."""
+    command = eventually(lambda: stack.status(kind, name).get(field), f"{field} of {name}")
+    stack.cluster.kubectl(*shlex.split(command)[1:], person=person)
+
+
 def test_an_emergency_skips_gates_and_closes_after_its_debts_are_settled(stack: Stack) -> None:
     stack.install(ENVIRONMENTS, people=PEOPLE)
     release = stack.release("1.0.0", evidence=[])
@@ -64,8 +70,9 @@ def test_an_emergency_skips_gates_and_closes_after_its_debts_are_settled(stack: 
     debts = {"SignOffs", "Soak", "Evidence", "Ratification", "Review"}
     eventually(lambda: _owed(stack, change) == debts, f"what {change} owes to be on record")
 
-    stack.sign_off("carol", f"{release}-uat", "business")
+    _run_as_told(stack, "carol", "lfpromo", f"{release}-uat", "howToSignOff")
     _settles(stack, change, "SignOffs")
+    assert "howToSignOff" not in stack.wait_for_phase(f"{release}-uat", "Succeeded")
     following = stack.promote(stack.release("1.1.0"), "production")
     stack.wait_for_gate(
         following, "ReviewDebt", "DebtOverdue", words=f"change {change} still owes Ratification (overdue since"

@@ -130,6 +130,9 @@ class Review(Schema):
         description="Debts accepted permanently, by a role that may ratify emergencies in that environment. Explain "
         "why in summary.",
     )
+    security_impact: Text | None = Field(
+        None, description="Impact on security, for an emergency that left its assessment to the review."
+    )
     revert_drift: Digest | None = Field(
         None,
         description="In a record of an unauthorized modification: digest of the drift to revert, from status.drift of "

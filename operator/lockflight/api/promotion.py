@@ -463,6 +463,9 @@ class PromotionStatus(Schema):
     missing_sign_offs: RoleCounts | None = Field(
         None, description="The roles that are asked now, with the number of sign-offs that each still lacks."
     )
+    how_to_sign_off: Annotated[str, Field(max_length=2048)] | None = Field(
+        None, description="The command that signs off in the first role of missingSignOffs."
+    )
     uncounted_sign_offs: UncountedDecisions | None = Field(None, description="Sign-offs that do not count, and why.")
     waits_for: Annotated[str, Field(max_length=512)] | None = Field(
         None, description="What the promotion is waiting for, as shown by kubectl get."

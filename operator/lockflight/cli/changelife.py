@@ -87,6 +87,12 @@ def answer(app: App, *, change: str, comment: str) -> None:
     type=click.Choice([b.value for b in Bypass]),
     help="A check skipped in the emergency that you accept permanently; repeat.",
 )
+@click.option(
+    "--security-impact",
+    "security",
+    metavar="TEXT",
+    help="Impact on security, or none. Required if an emergency has left that to the review.",
+)
 @click.option("--revert-drift", is_flag=True, help="For an unauthorized change: have the operator revert it.")
 @yes_option
 @command_options
@@ -101,6 +107,7 @@ def review(
     accepts: Sequence[str],
     yes: bool,
     revert_drift: bool = False,
+    security: str | None = None,
 ) -> None:
     """Record the outcome of a change, and close it.
 
@@ -110,7 +117,7 @@ def review(
     decider = Decider(app)
     matter = decider.read(CHANGE_REQUEST, change, REVIEW)
     change_request = change_of(matter)
-    assessment = Assessment(ReviewOutcome(outcome), summary, role or "", accepts)
+    assessment = Assessment(ReviewOutcome(outcome), summary, role or "", accepts, security_impact=security or "")
     assessment = decider.check_review(matter, assessment, is_script=yes)
     drift = decider.drift(change_request) if revert_drift else None
     if revert_drift and drift is None:

@@ -9,7 +9,6 @@ from typing import Any, Final, TypeVar, cast
 from zoneinfo import ZoneInfo
 
 import click
-import yaml
 
 from lockflight.api.common import Reason
 from lockflight.api.delegation import Delegation, DelegationSpec
@@ -43,13 +42,14 @@ from lockflight.cli.options import (
     yes_option,
 )
 from lockflight.insight.decisions import Choice, comment_with_condition
-from lockflight.insight.views.rule import changed_settings, describe_versions
+from lockflight.insight.views.rule import describe_settings, describe_versions
 from lockflight.operations.decisions import Decider, Vote, change_of, conditions_to_confirm, require_valid
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OFFS, VERBS, Matter
-from lockflight.operations.reading import readable_release, zone_of_stack
+from lockflight.operations.reading import readable_objects, readable_release, zone_of_stack
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.changes.route_status import route_lines
+from lockflight.policy.environments.effective import declared_upstream
 from lockflight.policy.environments.health_text import health_of_promotion
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -346,6 +346,16 @@ _on_rule(
 _on_rule("withdraw", "Withdrawn", "Withdraw your approval of a rule.")
 
 
+def _implied_upstream(app: App, rule_object: "Rule") -> list[str]:
+    """What an approval covers of an environment that does not name the environments before it."""
+    stack = rule_object.metadata.namespace
+    if not isinstance(rule_object, Environment) or rule_object.spec.promotes_from is not None or stack == app.root:
+        return []
+    environments = readable_objects(app, Environment, stack)
+    upstream = ", ".join(declared_upstream(rule_object, environments)) or "no other environment"
+    return [f"releases come here from {upstream}; an approval covers that, too"] if environments else []
+
+
 def _rule(app: App, kind: Kind, name: str) -> Subject:
     decider = Decider(app)
     matter = decider.read(kind, name, APPROVALS)
@@ -365,15 +375,7 @@ def _rule(app: App, kind: Kind, name: str) -> Subject:
             )
         if versions := describe_versions(rule_object):
             output.line(versions, 2)
-        changes = changed_settings(rule_object) if status.approved_spec is not None else []
-        if changes:
-            output.line("changed since the last approved version:", 2)
-            for change in changes:
-                output.line(str(change), 4)
-            return
-        for text in yaml.safe_dump(
-            as_written(rule_object).spec.dump(), sort_keys=False, allow_unicode=True
-        ).splitlines():
+        for text in (*describe_settings(rule_object), *_implied_upstream(app, as_written(rule_object))):
             output.line(text, 2)
 
     return _subject(decider, matter, show)

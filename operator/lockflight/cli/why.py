@@ -6,10 +6,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
+from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import Living
 from lockflight.api.promotion import Outcome, Phase, Promotion
+from lockflight.api.reasons import APPROVED
 from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
@@ -21,6 +23,7 @@ from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
 from lockflight.operations.reading import read_displaced, read_fates, readable_objects, readable_release, zone_of_stack
+from lockflight.policy.changes.emergency import describe_debt, open_debts
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.health_text import health_lines
@@ -48,13 +51,14 @@ def why(app: App, promotion: str, root: str, *, everything: bool) -> None:
     """Explain what a promotion or release is waiting for, gate by gate.
 
     For each closed gate, shows what to do next, and when it is checked again if it can open by itself. For a
-    release, explains its open promotions or, if there are none, its latest one. With -o json, these are in items.
+    release, explains its open promotions or, if there are none, its latest one. With -o json, these are in items. For a
+    change, shows what it still needs.
     """
     explain_named(app, promotion, root, everything=everything)
 
 
 def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
-    """Explain the promotion with this name, or else the release."""
+    """Explain the promotion with this name, or else the release, or else the change."""
     try:
         current = get(app, Promotion, name)
     except NotFoundError as error:
@@ -63,8 +67,10 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
             return
         changes = readable_objects(app, ChangeRequest, app.namespace)
         if change := next((each for each in changes if each.metadata.name == name), None):
-            msg = f"{name} is a change: to see who still has to approve it, run {app.command(f'diff {name}')}"
-            raise NotFoundError(internal_error_of(change) or msg) from error
+            if problem := internal_error_of(change):
+                raise NotFoundError(problem) from error
+            _explain_change(app, change)
+            return
         raise
     errors = _internal_errors(app, current.spec.release_ref.name, [current])
     if app.as_data:
@@ -73,6 +79,21 @@ def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
         _explain(app, current, root, everything=everything)
         _show_displaced(app, current.spec.release_ref.name)
         _show_section("Internal errors", errors)
+
+
+def _explain_change(app: App, change: ChangeRequest) -> None:
+    name, phase = change.metadata.name, change.status.phase or ChangePhase.NEW
+    approved = find(change.status.conditions, APPROVED)
+    message = approved.message if approved else "the operator has not processed it yet"
+    debts = open_debts(change)
+    if app.as_data:
+        owed = [each.dump() for each in debts]
+        output.show_data(app, {"change": name, "phase": phase.value, "message": message, "debts": owed})
+        return
+    output.heading(f"change {name}: {phase.value}")
+    output.line(message, 2)
+    _show_section("Still to settle", (describe_debt(each, app.now()) for each in debts))
+    output.note(f"to see what it changes, and all decisions: {app.command(f'diff {name}')}")
 
 
 def _internal_errors(app: App, release: str, promotions: Sequence[Promotion]) -> list[str]:

@@ -47,6 +47,7 @@ from lockflight.operations.matters import (
 from lockflight.operations.objects import get, list_all, parse
 from lockflight.operations.session import Session
 from lockflight.policy.approvals.required import same_person, why_barred
+from lockflight.policy.changes.review import owes_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, persons_of
 from lockflight.policy.terms.persons import Kind as NameKind
 from lockflight.policy.terms.rights import APPROVAL_ROLES, DEPUTIZE, RELAY
@@ -108,6 +109,7 @@ class Assessment:
     drift: str | None = None
     """For an unauthorized change: the digest of the drift that was shown."""
     reverts: bool = False
+    security_impact: str = ""
 
     @property
     def errors(self) -> dict[str, str]:
@@ -116,12 +118,15 @@ class Assessment:
             return {"summary": "Say what happened. It is kept permanently."}
         if len(self.summary) > MAX_COMMENT:
             return {"summary": f"The summary is longer than {MAX_COMMENT} characters: shorten it."}
+        if len(self.security_impact) > MAX_COMMENT:
+            return {"security": f"The impact on security is longer than {MAX_COMMENT} characters: shorten it."}
         return {}
 
     def fields(self) -> dict[str, Any]:
         """The entry, still unsigned."""
         to_revert = self.drift if self.reverts else None
-        return review_fields(self.role, self.outcome.value, self.summary, self.accepts, to_revert)
+        security = {"securityImpact": self.security_impact} if self.security_impact.strip() else {}
+        return review_fields(self.role, self.outcome.value, self.summary, self.accepts, to_revert) | security
 
 
 def require_valid(errors: Mapping[str, str]) -> None:
@@ -196,6 +201,7 @@ class Decider:
         """The assessment with its role. Raises CliError if it would not count, and InputError.
 
         A script that calls a setback Successful is only warned: the operator closes the change with its true outcome.
+        So is one that leaves out the impact on security, which the change record then says.
         """
         require_valid(assessment.errors)
         role, change = self.check(matter, Vote(APPROVED, assessment.role)).role, change_of(matter)
@@ -205,6 +211,11 @@ class Decider:
             if not is_script:
                 raise CliError(msg, advice=f"give another outcome, such as --outcome {actual}")
             self._app.note(f"! {msg}: it is closed as {actual}")
+        if owes_security_impact(change) and not assessment.security_impact.strip():
+            msg = f"emergency {matter.name} has left its impact on security to the review"
+            if not is_script:
+                raise CliError(msg, advice="state it with --security-impact TEXT")
+            self._app.note(f"! {msg}: without --security-impact, its record says that this was never assessed")
         if assessment.drift is not None:
             drift = self.drift(change)
             if drift is None or drift.digest != assessment.drift:

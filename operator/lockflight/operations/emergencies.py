@@ -3,7 +3,7 @@
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any
 
 from pydantic import ValidationError
 
@@ -28,10 +28,8 @@ from lockflight.operations.objects import (
 from lockflight.operations.promotions import check_existing_promotion, numbered
 from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import draft_rollback_plan, promotion_name
+from lockflight.policy.changes.review import NOT_ASSESSED as NOT_ASSESSED
 from lockflight.policy.environments.settings import DEFAULT_SEVERITIES
-
-NOT_ASSESSED: Final = "Not assessed before the change because of the incident; the review has to do it."
-"""The impact on security, unless the requester states it."""
 
 
 @dataclass(frozen=True, slots=True)

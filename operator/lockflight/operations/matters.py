@@ -27,15 +27,14 @@ from lockflight.policy.approvals.required import (
     same_person,
 )
 from lockflight.policy.changes.asked import why_approval_is_useless
-from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.emergency import APPROVER, emergency_approvers, owes_ratification
 from lockflight.policy.changes.lifecycle import (
     DecisionRequest,
-    outcome_of_uses,
     roles_asked,
     roles_for_next_start,
     roles_required,
 )
+from lockflight.policy.changes.lifecycle import actual_outcome as actual_outcome
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -288,15 +287,6 @@ def asked_to_approve_rule(rule: Rule) -> Iterator[DecisionRequest]:
         approvals = (entry for entry in standing if (entry.role, entry.choice) == (need.role, APPROVED))
         decided = frozenset(same_person(entry.by or "") for entry in approvals)
         yield DecisionRequest(need.role, APPROVE, need.count, matter.barred, decided)
-
-
-def actual_outcome(change: ChangeRequest) -> ReviewOutcome:
-    """How the change went, by what the operator has recorded. It closes no other change as Successful."""
-    uses = change.status.used_by
-    if not uses or change.spec.unauthorized is not None:
-        return ReviewOutcome.SUCCESSFUL
-    finished = {use.environment for use in uses if use.finished}
-    return outcome_of_uses(uses, is_complete=finished.issuperset(with_all_targets(change).spec.environments))
 
 
 def offered_outcomes(change: ChangeRequest, fates: Collection[Fate]) -> list[ReviewOutcome]:

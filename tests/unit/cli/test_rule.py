@@ -63,7 +63,7 @@ def test_the_rule_and_its_editors_are_shown_before_the_question() -> None:
     before, asked, _ = result.stdout.partition("Approve lfenv main as cab")
     assert asked
     assert "edited by eve" in before
-    assert "tier: Production" in before
+    assert "It belongs to tier Production." in before
     assert not api.writes
 
 
@@ -105,3 +105,14 @@ def test_of_a_changed_list_only_the_entries_that_differ_are_shown() -> None:
     text = run(api, "rule", "approve", "lfcal/main", "--role", "cab", "-y").stdout
     assert "Train b enters production on January 7, 2027 at 09:00" in text
     assert "Train a" not in text
+
+
+def test_an_edit_is_shown_in_sentences_before_and_after() -> None:
+    api = _api("ReleaseCalendar", approvedSpec=json.dumps({**SPECS["ReleaseCalendar"], "timeZone": "Asia/Tokyo"}))
+    text = run(api, "rule", "approve", "lfcal/main", "--role", "cab", "-y").stdout
+    assert "    Days and times\n      before: All times are in Asia/Tokyo.\n      after:  All times are in " in text
+
+
+def test_the_approver_of_an_environment_sees_where_its_releases_come_from() -> None:
+    text = run(_api("Environment"), "rule", "approve", "lfenv/main", "--role", "cab", "-y").stdout
+    assert "releases come here from no other environment; an approval covers that, too" in text

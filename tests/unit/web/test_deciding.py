@@ -8,6 +8,7 @@ import pytest
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.views.brief import MAX_LINES, what_changes
+from lockflight.policy.changes.review import NOT_ASSESSED
 from tests.fakes.kube_api import KubeApi
 from tests.unit.web.bank import at, change, digest
 from tests.unit.web.conftest import BASE, FORM, Browser, Open
@@ -153,6 +154,19 @@ async def test_an_emergency_is_ratified_and_reviewed_on_its_page(api: KubeApi, o
     await post(alice, f"{path}/review", outcome="WithIssues", summary="tested later", accepts="Evidence")
     (review,) = entries(api, "inc-77", "review", "ledger")
     assert (review["by"], review["outcome"], review["accepts"]) == ("alice", "WithIssues", ["Evidence"])
+
+
+async def test_the_review_has_to_state_what_an_emergency_has_left_to_it(api: KubeApi, opened: Open) -> None:
+    emergency = api.get("ChangeRequest", "ledger", "inc-77")
+    emergency["spec"]["impact"] = {"security": NOT_ASSESSED}
+    alice, path = await opened("alice"), "/changes/ledger/inc-77"
+    page = await post(alice, f"{path}/review", 409, outcome="WithIssues", summary="Fixed the outage")
+    assert ('<textarea name="security"' in page, "left its impact on security to the review" in page) == (True, True)
+    page = await post(
+        alice, f"{path}/review", outcome="WithIssues", summary="Fixed the outage", security="No new rights"
+    )
+    assert [each["securityImpact"] for each in entries(api, "inc-77", "review", "ledger")] == ["No new rights"]
+    assert "No new rights (stated afterward, in the review by alice)" in page
 
 
 @pytest.mark.parametrize(("who", "why"), [("jo", "you are the creator"), ("carol", "you do not have the role cab")])

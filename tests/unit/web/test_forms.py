@@ -184,6 +184,13 @@ async def test_after_a_rejection_the_form_quotes_it_and_keeps_what_was_written(a
     kept = [page.values[name].strip() for name in ("title", "assessment", "security")]
     assert kept == ["Limits", "Tried with two branches", "New scope"]
 
+    promotion = api.get("Promotion", "payments", "payments-2.4.1-production")
+    gate = {"name": "ChangeControl", "outcome": "Denied", "reason": "ChangeRejected", "message": "it was rejected"}
+    spec = {"releaseRef": {"name": "payments-2.5.0"}, "environmentRef": {"name": "production"}}
+    api.put({**promotion, "spec": spec, "status": {"phase": "Rejected", "gates": [gate]}})
+    page = await show(await opened("jo"), "/promotions/payments/payments-2.4.1-production")
+    assert f'href="{BASE}/changes/payments/chg-9"' in page.source
+
 
 async def test_what_an_emergency_skips_is_not_missing(api: KubeApi, opened: Open) -> None:
     browser, path = await opened("jo"), f"{EMERGENCY}?deploy=payments-2.5.0"

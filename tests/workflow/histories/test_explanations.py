@@ -79,3 +79,19 @@ async def test_the_auditor_sees_the_pattern_of_a_standard_change_and_who_approve
     )
     assert normal.pre_approval is None
     assert re.fullmatch("standard change patch-upgrade covers it: .* approved by carl, cora", standard.pre_approval)
+
+
+async def test_an_emergency_says_what_it_owes_and_its_record_what_was_never_assessed(company: Company) -> None:
+    fix = await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    await company.run("jo", f"emergency deploy {fix} --env production --incident INC-1 --name inc-1 --timeout 0s")
+    await company.approve("inc-1", "erin", role="ecab")
+    await company.advance(minutes=5)
+    why = " ".join(company.read("why", "inc-1").stdout.split())
+    assert re.search("change inc-1: Review .*--security-impact IMPACT.* Still to settle.*Ratification", why)
+
+    review = "change review inc-1 --role cab --outcome Successful --summary Fixed"
+    assert "state it with --security-impact" in await company.run("carl", review, exit_code=1)
+    assert "says that this was never assessed" in await company.run("carl", f"{review} --yes")
+    assert "Never assessed" in company.read("report", "change", "inc-1").stdout
+    await company.run("cora", f"{review} --security-impact none --yes")
+    assert "none (stated afterward, in the review by cora)" in company.read("report", "change", "inc-1").stdout

@@ -1284,6 +1284,10 @@ spec:
                   type: object
                 maxItems: 32
                 type: array
+              howToSignOff:
+                description: The command that signs off in the first role of missingSignOffs.
+                maxLength: 2048
+                type: string
               inUse:
                 description: True while the promotion runs. It cannot be deleted then.
                 type: boolean

@@ -33,6 +33,7 @@ from lockflight.insight.views.change import coverage_rows, diff_command
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.removals import data_losses
+from lockflight.policy.changes.review import stated_security_impact
 from lockflight.policy.changes.route_status import route_rows
 from lockflight.policy.custody.line import custody_rows
 from lockflight.policy.scans.summary import scan_rows
@@ -162,7 +163,7 @@ def _scope(change: ChangeRequest, m: Material) -> list[str]:
 def _impact(change: ChangeRequest, pattern: StandardChange | None) -> Facts | None:
     impact = change.spec.impact or Impact()
     # For a standard change, the board stated it when it approved the pattern.
-    security = impact.security or (pattern.spec.security_impact if pattern is not None else None)
+    security = stated_security_impact(change) or (pattern.spec.security_impact if pattern is not None else None)
     if change.spec.impact is None and security is None:
         return facts(("Impact", "not stated"))
     return facts(

@@ -44,7 +44,8 @@ CHANGES: Final = {
     Topic.CHANGES: {
         "What is approved": "An approval is for exactly what would be deployed. Any edit of the change or of the "
         "configuration voids it, and so does a test that fails afterward. Each person counts once.",
-        "Security": "Every change to production must state its impact on security, unless its pattern does.",
+        "Security": "Every change to production must state its impact on security, unless its pattern does. An "
+        "emergency may leave that to its review.",
         "Rollback": "A rollback to the release that ran before needs no new approval, and passes freezes, until the "
         "change that it undoes is closed or its rollback plan ends. By default, that plan ends one day after the "
         "change's schedule, train, or deployment. A later rollback needs a change of its own.",

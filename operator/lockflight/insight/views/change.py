@@ -34,6 +34,7 @@ from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.past import decision_events, in_order
 from lockflight.policy.changes.removals import data_losses, removal_notes
+from lockflight.policy.changes.review import stated_security_impact
 from lockflight.policy.changes.route_status import route_rows
 from lockflight.policy.changes.story import describe_strategy, story_of
 from lockflight.policy.changes.tickets import relayed_from, shown_ticket
@@ -379,7 +380,7 @@ def _risk(change: ChangeRequest) -> Iterator[Fact]:
 def _impact(change: ChangeRequest) -> Iterator[Fact]:
     impact = change.spec.impact
     if impact is not None:
-        yield Fact("impact on security", impact.security or "not stated")
+        yield Fact("impact on security", stated_security_impact(change) or "not stated")
         yield Fact("affected customers", impact.customers or "not stated")
         yield Fact("expected downtime", impact.downtime or "not stated")
 

@@ -159,7 +159,8 @@ def describe_settings(rule: Rule) -> Iterator[str]:
     """``changed_settings`` as lines for a terminal."""
     is_first, settings = rule.status.approved_spec is None, changed_settings(rule)
     if not settings:
-        yield "its own settings are those that were approved last"
+        yield "its own settings are those that were approved last; it says:"
+        yield from (f"  {subject}: {' '.join(said)}" for subject, said in _sentences(as_written(rule).spec).items())
         return
     yield "no version has been approved yet; it says:" if is_first else "changed since the last approved version:"
     for setting in settings:

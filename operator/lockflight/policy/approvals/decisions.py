@@ -402,8 +402,19 @@ def separation_unenforced(effective: EffectiveEnvironment, labels: Mapping[str, 
 
 def how_to_approve(obj: ChangeRequest | StandardChange | RuleObject, role: str, digest: str | None) -> str:
     """A kubectl command that approves the object at exactly this digest."""
-    value = {"role": role, "decision": "Approved", "planDigest": digest}
-    patch = json.dumps([{"op": "add", "path": "/status/approvals/-", "value": value}], separators=(",", ":"))
+    return _append_command(obj, "approvals", {"role": role, "decision": "Approved", "planDigest": digest})
+
+
+def how_to_sign_off(promotion: Promotion, role: str) -> str:
+    """A kubectl command that signs off exactly what the promotion has deployed."""
+    plan = {"planDigest": promotion.status.plan.digest} if promotion.status.plan else {}
+    return _append_command(promotion, "signOffs", {"role": role, "decision": "Approved", **plan})
+
+
+def _append_command(
+    obj: ChangeRequest | Promotion | StandardChange | RuleObject, entries: str, value: Mapping[str, object]
+) -> str:
+    patch = json.dumps([{"op": "add", "path": f"/status/{entries}/-", "value": value}], separators=(",", ":"))
     name, namespace, short = obj.metadata.name, obj.metadata.namespace, BY_NAME[obj.kind].short
     return f"kubectl patch {short} {name} -n {namespace} --subresource=status --type=json -p '{patch}'"
 

@@ -35,6 +35,7 @@ from lockflight.policy.changes.asked import missing_approvals as missing_approva
 from lockflight.policy.changes.asked import roles_asked as roles_asked
 from lockflight.policy.changes.asked import roles_required as roles_required
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
+from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.emergency import (
     APPROVER,
     acceptance,
@@ -45,11 +46,12 @@ from lockflight.policy.changes.emergency import (
     overdue_debts,
     owes_ratification,
 )
+from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
 from lockflight.policy.changes.strategies import Reversal, advised_strategy, refuse_strategy
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.commands import edit_strategy_command, review_command
+from lockflight.policy.terms.commands import edit_strategy_command
 from lockflight.policy.terms.former_digests import lacks_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights
@@ -433,6 +435,15 @@ def _describe_cover(until: datetime | None, zone_name: str | None) -> str:
     return f"; covers a rollback until {local_or_utc(until, zone_name)}, or until it is reviewed"
 
 
+def actual_outcome(change: ChangeRequest) -> ReviewOutcome:
+    """How the change went, by what the operator has recorded. It closes no other change as Successful."""
+    uses = change.status.used_by
+    if not uses or change.spec.unauthorized is not None:
+        return ReviewOutcome.SUCCESSFUL
+    finished = {use.environment for use in uses if use.finished}
+    return outcome_of_uses(uses, is_complete=finished.issuperset(with_all_targets(change).spec.environments))
+
+
 def outcome_of_uses(uses: Sequence[Use], *, is_complete: bool) -> ReviewOutcome:
     """How a change went, whatever people say. ``is_complete``: it has succeeded in all its environments."""
     # Where nothing else was deployed, the rollback is what the change is for.
@@ -511,8 +522,7 @@ def _in_review(
         message = f"reviewed by {review.by} ({review.role}) as {review.outcome}; still to settle: {owed}"
         accepted = acceptance(overdue_debts(change, now))
         if accepted:
-            meta = change.metadata
-            command = review_command(meta.namespace, meta.name) + accepted
+            command = review_command_for(change) + accepted
             message += f". To accept what cannot be made up for: {command}"
         return ChangeState(ChangePhase.REVIEW, reasons.REVIEW_OUTSTANDING, message, until, approved=approved)
     if review is not None:
@@ -520,7 +530,7 @@ def _in_review(
         return ChangeState(ChangePhase.CLOSED, reasons.CLOSED, message, approved=approved, outcome=review.outcome)
     not_counted = f"; not counted: {', '.join(ignored)}" if ignored else ""
     message = (
-        f"{outcome}; needs a review: {review_command(change.metadata.namespace, change.metadata.name)}"
+        f"{outcome}; needs a review: {review_command_for(change)}"
         f"{not_counted}{f'; still to settle: {owed}' if owed else ''}"
     )
     reason = reasons.IMPLEMENTED if approved else reasons.UNAUTHORIZED

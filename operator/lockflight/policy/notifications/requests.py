@@ -34,13 +34,13 @@ from lockflight.policy.changes.lifecycle import (
 )
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.removals import data_losses
+from lockflight.policy.changes.review import review_command_for
+from lockflight.policy.changes.review import reviewing_role as reviewing_role
 from lockflight.policy.changes.route_status import route_rows, route_warnings
 from lockflight.policy.changes.story import story_of
-from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.commands import review_command
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import format_utc
@@ -270,24 +270,13 @@ def review_requests(
         details=(*needed, *_history(change)),
         details_by_stack={row.stack: (*needed, *_history(change, row.stack)) for row in change.spec.releases or ()},
         page=("changes", meta.namespace, meta.name),
-        command=review_command(meta.namespace, meta.name, role),
+        command=review_command_for(change, role),
         role=role,
         due=due,
         not_for=frozenset(barred_from_reviewing(change, release)),
         remind_from=due or waiting_since + REMINDER,
         environments=environments_of(change),
     )
-
-
-def reviewing_role(effective: Iterable[EffectiveEnvironment]) -> str | None:
-    """The role that is asked to review: the first one that ratifies emergencies or approves normal changes there."""
-    for environment in effective:
-        control = environment.spec.change_control
-        terms = emergency_terms(control)
-        needs = (terms.ratify if terms else ()) or (control.normal.approvals if control and control.normal else ())
-        if needs:
-            return needs[0].role
-    return None
 
 
 def sign_off_requests(

@@ -27,7 +27,7 @@ from lockflight.operations.matters import APPROVALS, REVIEW, SETBACKS, Matter, a
 from lockflight.policy.changes.answers import rejecting_entry
 from lockflight.policy.changes.emergency import open_debts, owes_ratification
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_confirm
-from lockflight.policy.terms.commands import review_command
+from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.web import decisions, offers
 from lockflight.web.decisions import Unsent
 from lockflight.web.person import Right
@@ -88,6 +88,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         offered_outcomes=offered_outcomes(change, fates),
         outcomes=OUTCOMES,
         debts=open_debts(change),
+        owes_security_impact=owes_security_impact(change),
         acceptable={debt.gate: SKIPPED[Bypass(debt.gate)] for debt in open_debts(change) if debt.gate in list(Bypass)},
         drift=drift_of_record(change, environment) if environment else None,
         drift_lines=drift_lines,
@@ -98,7 +99,7 @@ async def show(visit: Visit, refused: str = "", status: int = 200, unsent: Unsen
         unsent=unsent or Unsent(),
         done=visit.request.query.get("done", ""),
         command=f"lockflight -n {stack} diff {name}",
-        decide_command=review_command(stack, name)
+        decide_command=review_command_for(change)
         if is_in_review and not owes_ratification(change)
         else f"lockflight -n {stack} approve {name} --role ROLE",
     )

@@ -29,6 +29,7 @@ from lockflight.insight.views.headline import (
 )
 from lockflight.insight.views.tools import AppliedByTool, applied_by_tools
 from lockflight.policy.approvals.coverage import describe_versions
+from lockflight.policy.changes.answers import last_rejected
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
@@ -86,7 +87,7 @@ async def show(visit: Visit) -> web.Response:
         only_takes_time=standing.only_takes_time(promotion),
         actions=_actions(visit, promotion, offered, change, fate),
         steps=_steps(visit, objects, promotion, change, fate),
-        change=_change(promotion, change),
+        change=_change(promotion, change or _rejected_change(objects, promotion)),
         brings=describe_versions(covers) if (covers := promotion.status.covers) and covers.versions[1:] else "",
         closed=[await _closed_gate(visit, objects, promotion, each, change) for each in closed],
         unjudged=[] if shows_everything else view.waiting_for_cluster(promotion),
@@ -165,6 +166,16 @@ async def _applied(visit: Visit, promotion: Promotion) -> list[tuple[AppliedByTo
     environment = await visit.person.get(Environment, promotion.metadata.namespace, promotion.spec.environment_ref.name)
     cluster = cluster_of(promotion.status.plan.namespace) if promotion.status.plan else ""
     return [(each, each.url(environment.spec.deployer if environment else None, cluster)) for each in applied]
+
+
+def _rejected_change(objects: ReadableObjects, promotion: Promotion) -> ChangeRequest | None:
+    """The change whose rejection has ended the promotion."""
+    if not any(gate.reason == reasons.CHANGE_REJECTED for gate in promotion.status.gates):
+        return None
+    spec, ended = promotion.spec, promotion.status.finished_at
+    changes = objects.all(ChangeRequest, (promotion.metadata.namespace,))
+    earlier = (each for each in changes if not ended or (each.metadata.creation_timestamp or ended) <= ended)
+    return last_rejected(earlier, spec.release_ref.name, spec.environment_ref.name)
 
 
 def _change(promotion: Promotion, waited_for: ChangeRequest | None) -> tuple[str, str] | None:

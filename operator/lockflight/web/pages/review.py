@@ -51,7 +51,8 @@ def _assessment(form: MultiDictProxy[Any]) -> Assessment:
     if not role or outcome not in list(ReviewOutcome) or not set(accepts) <= set(Bypass):
         raise web.HTTPBadRequest(text=INCOMPLETE)
     drift = text_of(form, "digest") if about_drift else None
-    return Assessment(ReviewOutcome(outcome), text_of(form, "summary"), role, accepts, drift, about_drift == "revert")
+    summary, reverts, security = text_of(form, "summary"), about_drift == "revert", text_of(form, "security")
+    return Assessment(ReviewOutcome(outcome), summary, role, accepts, drift, reverts, security)
 
 
 async def accept_drift(visit: Visit) -> web.Response:

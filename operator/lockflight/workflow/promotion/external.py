@@ -22,7 +22,7 @@ from lockflight.api.promotion import (
     StepStatus,
 )
 from lockflight.api.releasecalendar import ReleaseCalendar
-from lockflight.policy.approvals.decisions import attestations
+from lockflight.policy.approvals.decisions import attestations, how_to_sign_off
 from lockflight.policy.approvals.decisions import sign_offs as sign_off_ballot
 from lockflight.policy.approvals.external import (
     Rows,
@@ -304,7 +304,7 @@ async def reconcile_sign_off(deps: Deps, promotion: Promotion) -> datetime | Non
     if ended is None:
         await _keep_awaiting_sign_off(deps, snapshot)
     else:
-        status = snapshot.promotion.status.with_fields(missing_sign_offs=None)
+        status = snapshot.promotion.status.with_fields(missing_sign_offs=None, how_to_sign_off=None)
         await end_promotion(deps, snapshot.promotion, ended.phase, ended.reason, ended.message, status=status)
     return None
 
@@ -332,7 +332,12 @@ async def _keep_awaiting_sign_off(deps: Deps, s: Snapshot) -> None:
     else:
         message = sign_offs(promotion, s.effective, s.release, s.rights).message
         count = sign_off_ballot(promotion, s.effective, s.release).count(s.rights)
-        status = status.with_fields(missing_sign_offs=count.missing_counts(), uncounted_sign_offs=count.uncounted)
+        missing = count.missing_counts()
+        status = status.with_fields(
+            missing_sign_offs=missing,
+            uncounted_sign_offs=count.uncounted,
+            how_to_sign_off=how_to_sign_off(promotion, missing[0].role) if missing else None,
+        )
     conditions = progress_conditions(
         promotion.status, None, reasons.AWAITING_SIGN_OFF, message, generation=generation, now=now
     )
