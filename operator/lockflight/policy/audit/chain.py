@@ -498,6 +498,8 @@ def _by(rule: Living, old: Mapping[str, Any], *, new: bool) -> str | None:
 
 
 def _plain(value: Any) -> Any:
+    if isinstance(value, str):
+        return value
     if isinstance(value, Mapping):
         return {str(key): _plain(item) for key, item in value.items()}
     if isinstance(value, list | tuple):

@@ -172,13 +172,12 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
     rules = (rule for _, rule in metric_rules(effective.spec))
     delay = longest_delay(context.options.metrics_servers, rules, context.options.metrics_delay)
     calendar = calendar_of(context, stack, effective)
-    snapshot = replace(snapshot, calendar=calendar, change_system=system, metrics_delay=delay)
     if artifact_rules(effective):
         snapshot = replace(snapshot, signing=signing_of(context, objects.environments))
-    snapshot = replace(snapshot, destinations=tuple(_destinations(context, objects, effective)))
+    destinations = tuple(_destinations(context, objects, effective))
     # Some routes skip environments, and results can be withdrawn: then all upstream ones matter.
     all_upstream = (
-        bool(snapshot.destinations)
+        bool(destinations)
         or any(is_emergency(change) for change in objects.changes)
         or (release is not None and (release.spec.type is ReleaseType.HOTFIX or may_have_withdrawn_results(release)))
     )
@@ -188,7 +187,15 @@ def _with_environment(context: ReadContext, objects: Objects, snapshot: Snapshot
         tiers = {e.metadata.name: e.spec.tier for e in objects.environments}
         rehearsed = rollback_rehearsals(release, possible_rehearsals(context, release), tiers, effective.spec.tier)
     return replace(
-        snapshot, environment=environment, effective=effective, upstream=upstream, rollback_tested_in=rehearsed
+        snapshot,
+        environment=environment,
+        effective=effective,
+        upstream=upstream,
+        rollback_tested_in=rehearsed,
+        calendar=calendar,
+        change_system=system,
+        metrics_delay=delay,
+        destinations=destinations,
     )
 
 
