@@ -4,6 +4,7 @@ Only whole modules are listed, so that what a module prepares is prepared once. 
 """
 
 from fnmatch import fnmatchcase
+from functools import cache
 
 SLOW = (
     # Each of these takes releases through a running operator.
@@ -116,6 +117,7 @@ PARTS = ("quick", "core", "slow")
 """What ``make test``, ``make test-core``, and ``make test-slow`` run."""
 
 
+@cache
 def is_slow(module: str) -> bool:
     """Whether ``make test`` leaves out a module, given by its path in the checkout."""
     return module not in EXCEPT and any(fnmatchcase(module, pattern) for pattern in SLOW)

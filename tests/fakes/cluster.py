@@ -24,6 +24,7 @@ from lockflight.ports.operator import Clock
 from tests.fakes.clock import FakeClock
 
 _Key = tuple[str, str, str]
+_SCALARS = frozenset({str, int, bool})
 
 
 class FakeCluster:
@@ -33,7 +34,7 @@ class FakeCluster:
         self._clock = clock or FakeClock()
         self._versions = itertools.count(1)
         self._objects: dict[_Key, dict[str, Any]] = {}
-        self._last_watched: dict[_Key, tuple[dict[str, Any], AnyObject]] = {}
+        self._last_parsed: dict[_Key, tuple[Mapping[str, Any], str | None, AnyObject]] = {}
         self.namespaces: dict[str, TargetNamespace] = {}
         self.annotations: dict[str, dict[str, str]] = {}
         """Namespaces by name."""
@@ -115,12 +116,7 @@ class FakeCluster:
 
     def everything(self) -> tuple[AnyObject, ...]:
         """All watched objects, without counting as a request."""
-        watched = {key: raw for key, raw in self._objects.items() if key[0] != "AuditRecord"}
-        for key, raw in watched.items():
-            # Tests ask after every step, and most objects are the same as before.
-            if key not in self._last_watched or self._last_watched[key][0] != raw:
-                self._last_watched[key] = _copied(raw), self._parsed(raw)
-        return tuple(self._last_watched[key][1] for key in watched)
+        return tuple(self._parsed(raw) for key, raw in self._objects.items() if key[0] != "AuditRecord")
 
     def records(self) -> list[AuditRecord]:
         """The audit records in order, without counting as a request."""
@@ -153,11 +149,11 @@ class FakeCluster:
     async def list(self, kind: str, namespace: str | None = None, selector: str = "") -> Sequence[AnyObject]:
         self._check_request("list", kind, namespace or "", "")
         found: list[AnyObject] = []
-        for (of, where, _), raw in sorted(self._objects.items()):
-            key, _, value = selector.partition("=")
+        key, _, value = selector.partition("=")
+        for (_, where, _), raw in sorted(item for item in self._objects.items() if item[0][0] == kind):
             if selector and (raw["metadata"].get("labels") or {}).get(key) != value:
                 continue
-            if of == kind and namespace in (None, where):
+            if namespace in (None, where):
                 try:
                     found.append(self._parsed(raw))
                 except ValidationError:
@@ -372,7 +368,13 @@ class FakeCluster:
             raise self.refused[verb, kind]
 
     def _parsed(self, raw: Mapping[str, Any]) -> AnyObject:
-        return BY_NAME[raw["kind"]].model.model_validate(_copied(dict(raw)))
+        """Each state of an object is parsed once. An edit replaces ``raw``, or raises its resource version."""
+        metadata = raw["metadata"]
+        key, version = (raw["kind"], metadata["namespace"], metadata["name"]), metadata.get("resourceVersion")
+        last = self._last_parsed.get(key)
+        if last is None or last[0] is not raw or last[1] != version:
+            last = self._last_parsed[key] = raw, version, BY_NAME[raw["kind"]].model.model_validate(_copied(raw))
+        return last[2]
 
 
 def _raw(obj: Mapping[str, Any] | AnyObject) -> dict[str, Any]:
@@ -400,7 +402,7 @@ def _copied(value: Any) -> Any:
     """Copy JSON data. ``copy.deepcopy`` would take a third of the time of all workflow tests."""
     kind = type(value)
     if kind is dict:
-        return {key: _copied(entry) for key, entry in value.items()}
+        return {key: entry if type(entry) in _SCALARS else _copied(entry) for key, entry in value.items()}
     if kind is list:
         return [_copied(entry) for entry in value]
     return _copied(dict(value)) if isinstance(value, Mapping) else value

@@ -34,9 +34,6 @@ class _Hub(FakeCluster):
     def break_raw(self, raw: Mapping[str, Any]) -> None:
         super().break_raw({**raw, "metadata": {**raw["metadata"], "resourceVersion": str(next(self._versions))}})
 
-    def everything(self) -> tuple[AnyObject, ...]:
-        return tuple(self._parsed(raw) for key, raw in self._objects.items() if key[0] != "AuditRecord")
-
     def _parsed(self, raw: Mapping[str, Any]) -> AnyObject:
         metadata = raw["metadata"]
         if (state := self._states.get(metadata["resourceVersion"])) is None:
