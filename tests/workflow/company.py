@@ -1,14 +1,19 @@
 """A company under the rules that ``process init`` writes, with the real chart and the operator in memory."""
 
 import copy
+import io
 import itertools
+import pickle
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
-from functools import cache
+from functools import cache, wraps
 from pathlib import Path
+from types import FunctionType
 from typing import Any, Self
+
+from pydantic import BaseModel
 
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.cli.stack import render_stack
@@ -24,6 +29,41 @@ from tests.workflow.world import ROOT, FakeWorld
 HELM = str(helm.HELM)
 TESTS = frozenset({"regression", "performance", "security"})
 BERLIN = ("--time-zone", "Europe/Berlin", "--country", "DE")
+
+
+def beginning(step: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
+    """For a step with which many tests begin. It is played once for all companies that come straight from ``live``.
+
+    Each of them gets a copy of the result, with an operator that has just started. Any other company plays it itself.
+    """
+    played: dict[str, tuple[Company, Any]] = {}
+
+    @wraps(step)
+    async def play(company: "Company", *arguments: Any, **options: Any) -> Any:
+        teams, state = vars(company).pop("_handed_out", (None, None))
+        if state is None or state != _state_of(company):
+            return await step(company, *arguments, **options)
+        if (key := repr((teams, arguments, options))) not in played:
+            original = copy.copy(company)
+            original._handed_out = teams, state
+            played[key] = original, await step(original, *arguments, **options)
+        original, result = played[key]
+        vars(company).update(vars(await original.copy()), folder=company.folder)
+        return result
+
+    return play
+
+
+def _state_of(company: "Company") -> bytes:
+    """All that a test can have changed around the operator."""
+
+    class Pickler(pickle.Pickler):
+        def reducer_override(self, obj: object) -> Any:
+            return (int, (id(obj),)) if isinstance(obj, FunctionType | itertools.count | BaseModel) else NotImplemented
+
+    parts = {name: part for name, part in vars(company).items() if name not in ("process", "metrics", "_handed_out")}
+    Pickler(written := io.BytesIO()).dump(parts)
+    return written.getvalue()
 
 
 class Company(Bank):
@@ -67,10 +107,12 @@ class Company(Bank):
         versions = self.cluster._versions
         not_copyable = {
             id(self.process): None,
+            id(self.cluster._last_parsed): {},
             id(self.metrics): RecordingMetrics(),
             id(versions): itertools.count(next(versions)),
         }
         twin = copy.deepcopy(self, not_copyable)
+        vars(twin).pop("_handed_out", None)
         await twin.restart()
         return twin
 
@@ -128,6 +170,7 @@ class Company(Bank):
                     {**stored.get((obj["kind"], meta["namespace"], meta["name"]), obj), "spec": obj["spec"]}
                 )
 
+    @beginning
     async def tested(self, version: str, **spec: object) -> str:
         release = await self.build(self.stack, version, **spec)
         await self.sign_off(f"{release}-system-test", "quinn", "qa")
@@ -166,6 +209,7 @@ async def live(folder: Path, teams: tuple[str, ...] = ("payments",)) -> Company:
         (folder / name).write_text(text)
     company = await original.copy()
     company.folder = folder
+    company._handed_out = teams, _state_of(company)
     return company
 
 

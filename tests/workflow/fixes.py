@@ -2,12 +2,13 @@
 
 import json
 
-from tests.workflow.company import Company
+from tests.workflow.company import Company, beginning
 
 NEW = "change new --env production --assessment small --security-impact none --release"
 LATE = "in place of payments-1.1.0 on train 2027.02"
 
 
+@beginning
 async def candidate_in_uat(company: Company, **spec: object) -> None:
     await company.tested("1.1.0", **spec)
     await company.until("2027-02-17")

@@ -5,7 +5,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from tests.workflow.company import Company, live
+from tests.workflow.company import Company, beginning, live
 from tests.workflow.reader import Reader
 
 BASE = {"basedOn": {"name": "payments-1.0.0"}}
@@ -18,10 +18,15 @@ MARGIN = timedelta(minutes=5)
 async def company(tmp_path):
     """Tuesday, February 16, at ten. UAT is testing 1.1.0, and the environments before it have 1.2.0."""
     company = await live(tmp_path)
+    await newer_builds(company)
+    return company
+
+
+@beginning
+async def newer_builds(company):
     await company.tested("1.1.0")
     await company.until("2027-02-16")
     await company.build("payments", "1.2.0")
-    return company
 
 
 def in_berlin(time):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.workflow.company import live
+from tests.workflow.company import beginning, live
 
 REPLACES = {"release": "payments-1.1.0", "train": "2027.02"}
 
@@ -16,6 +16,7 @@ async def runs(company, environment):
     return (await company.running(environment))["app"]
 
 
+@beginning
 async def late_fix(company, day="2027-02-17", **replaces):
     """1.1.0 is in UAT. Its fix waits in front of UAT and production, with a change that nobody has approved."""
     await company.tested("1.1.0")

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from lockflight.policy.records import rollback_releases
-from tests.workflow.company import Company, live
+from tests.workflow.company import Company, beginning, live
 
 PATCH = {"app": {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + "b" * 64}}
 
@@ -40,6 +40,7 @@ async def _as_standard_change(company: Company, release: str) -> None:
     await company.advance(minutes=5)
 
 
+@beginning
 async def _accepted_patch(company: Company) -> str:
     release = await company.tested("1.0.1", values=PATCH)
     await company.until("2027-02-16")

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.workflow.bank import BOARD
-from tests.workflow.company import live
+from tests.workflow.company import beginning, live
 from tests.workflow.fixes import candidate_in_uat
 
 ROLL_BACK = "rollback payments --env production"
@@ -15,6 +15,7 @@ async def company(tmp_path):
     return await live(tmp_path)
 
 
+@beginning
 async def train_leaves(company):
     """1.1.0 goes live on Tuesday, February 23. The train's time ends on Thursday at 9:00."""
     await candidate_in_uat(company)
@@ -24,6 +25,7 @@ async def train_leaves(company):
     assert await company.running("production") == {"app": "1.1.0"}
 
 
+@beginning
 async def approved_rollback_waits(company):
     await train_leaves(company)
     await company.until("2027-03-01")

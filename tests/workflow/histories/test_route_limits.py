@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.workflow.company import live
+from tests.workflow.company import beginning, live
 from tests.workflow.world import INTEGRATION, PRODUCTION, ROOT
 
 OTHER_IMAGE = "registry.example/app@sha256:" + "b" * 64
@@ -34,6 +34,7 @@ async def extend_baseline(company, field, **settings):
     await company.approve_rules()
 
 
+@beginning
 async def late_fix(company, day="2027-02-17", **spec):
     """1.1.0 is in UAT, and its fix waits in front of it with a change that nobody has approved."""
     await company.tested("1.1.0")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.workflow.company import live
+from tests.workflow.company import beginning, live
 
 PATCH = {"app": {"greeting": "1.0.0", "image": "registry.example/app@sha256:" + "b" * 64}}
 STANDARD = {"type": "Standard", "standardChangeRef": {"name": "patch-upgrade"}}
@@ -18,6 +18,7 @@ async def runs(company, environment):
     return (await company.running(environment))["app"]
 
 
+@beginning
 async def patch_waits_for_its_window(company):
     """A standard change on Monday, February 1, which has soaked on Tuesday at ten."""
     release = await company.tested("1.0.1", values=PATCH)

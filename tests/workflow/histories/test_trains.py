@@ -9,7 +9,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.views.agenda import can_be_decided
 from lockflight.policy.notifications.requests import change_requests
 from tests.workflow.bank import BOARD, rows
-from tests.workflow.company import Company, live
+from tests.workflow.company import Company, beginning, live
 from tests.workflow.world import ROOT
 
 OLD, NEW = {"app": "1.0.0"}, {"app": "1.1.0"}
@@ -31,11 +31,17 @@ async def approve(company: Company) -> None:
     await company.settle()
 
 
+@beginning
 async def accepted(company: Company) -> str:
     release = await company.tested("1.1.0")
     await company.until("2027-02-17")
     await company.accept(release, "business")
     return release
+
+
+@beginning
+async def approved(company: Company, **spec: Any) -> None:
+    await company.approved("chg-2", await accepted(company), "HelmRollback", **spec)
 
 
 async def postpone(company: Company) -> None:
@@ -45,7 +51,7 @@ async def postpone(company: Company) -> None:
 
 async def stopped_by_incident(folder: Path, **spec: Any) -> Company:
     company = await live(folder)
-    await company.approved("chg-2", await accepted(company), "HelmRollback", **spec)
+    await approved(company, **spec)
     times = {"timeZone": "UTC", "start": "2027-02-23T06:00:00", "end": "2027-02-25T10:00:00"}
     await company.create("FreezeWindow", "incident", {"reason": "INC-5", **times})
     await company.settle()
@@ -85,7 +91,7 @@ async def test_a_change_approved_twelve_days_ahead_takes_its_train(tmp_path: Pat
 
 async def test_a_postponed_train_keeps_its_approvals(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    await company.approved("chg-2", await accepted(company), "HelmRollback")
+    await approved(company)
     await postpone(company)
     await company.approve_rules()
     await company.until("2027-03-01")
@@ -198,7 +204,7 @@ async def test_the_last_moment_that_train_names_is_in_time(tmp_path: Path) -> No
 
 async def test_train_shows_an_approval_that_no_longer_counts(tmp_path: Path) -> None:
     company = await live(tmp_path)
-    await company.approved("chg-2", await accepted(company), "HelmRollback")
+    await approved(company)
     company.cluster.leavers.add("lea")
     company.decide("ChangeRequest", "payments", "chg-2", "carl", decision="Withdrawn")
     company.decide("ChangeRequest", "payments", "chg-2", "lea")
