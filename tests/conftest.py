@@ -148,7 +148,15 @@ def _joined_by_workers(item: pytest.Item) -> bool:
     return "tests/e2e/" in item.nodeid and item.get_closest_marker("own_cluster") is None
 
 
-_SLOW_WITHOUT_CLUSTER = {"test_crashes.py", "test_browser.py", "test_hostile_charts.py", "test_change_life.py"}
+_SLOW_WITHOUT_CLUSTER = {
+    "test_advice.py",
+    "test_browser.py",
+    "test_change_life.py",
+    "test_crashes.py",
+    "test_histories.py",
+    "test_hostile_charts.py",
+    "test_year.py",
+}
 """If one of these modules came last, the other workers would be idle meanwhile."""
 
 
