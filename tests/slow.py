@@ -83,7 +83,6 @@ EXCEPT = ("tests/e2e/test_main_job.py",)
 """Modules that stay in ``make test`` although a pattern matches."""
 
 CORE = (
-    "tests/e2e/test_clusters.py",
     "tests/e2e/test_drift.py",
     "tests/e2e/test_emergency.py",
     "tests/e2e/test_persons.py",
@@ -98,10 +97,8 @@ CORE = (
     "tests/ticket_systems/test_check.py",
     "tests/ticket_systems/test_edits.py",
     "tests/ticket_systems/test_life.py",
-    "tests/ticket_systems/test_real_cluster.py",
     # The generated process works in ordinary use.
     "tests/workflow/histories/test_advice.py",
-    "tests/workflow/histories/test_year.py",
     # Only these run some lines of gates, approvals, or the audit trail.
     "tests/unit/policy/test_change_life.py",
     "tests/workflow/test_bursts.py",
