@@ -948,6 +948,19 @@ spec:
                     description: Every commit since what runs needs a merged pull request that others have approved, according
                       to the Git server. The server then also confirms branches and taggedOnly.
                     properties:
+                      acceptSuggestions:
+                        description: 'true: a reviewer whom only a trailer Co-authored-by names can approve the pull request.'
+                        type: boolean
+                      branches:
+                        description: 'Branches where reviews count, besides entry.branches and entry.fixBranches. A *
+                          stands for any text. Default: develop.'
+                        items:
+                          maxLength: 320
+                          minLength: 1
+                          type: string
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: set
                       count:
                         description: Approvals that each pull request needs. Default 1.
                         format: int64
@@ -956,7 +969,7 @@ spec:
                         type: integer
                       exempt:
                         description: Accounts on the Git server, such as renovate[bot]. A pull request that only they
-                          have opened and pushed to needs no approval.
+                          have opened and pushed to needs no approval, if its commits name no other author.
                         items:
                           maxLength: 320
                           minLength: 1
@@ -989,6 +1002,15 @@ spec:
                         x-kubernetes-list-map-keys:
                         - application
                         x-kubernetes-list-type: map
+                      versionFiles:
+                        description: Paths of the files that exempt accounts can change without a pull request.
+                        items:
+                          maxLength: 320
+                          minLength: 1
+                          type: string
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: set
                     type: object
                   scan:
                     description: Every image of the plan needs a fresh vulnerability scan.

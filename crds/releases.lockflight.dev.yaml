@@ -1246,6 +1246,10 @@ spec:
                   description: An attested result for a release. `by`, `groups` and `releaseDigest` are stamped by the
                     API server.
                   properties:
+                    allReleases:
+                      description: 'true: the waiver of these findings covers every release of the application until it
+                        ends.'
+                      type: boolean
                     attestation:
                       description: 'The signed result: an in-toto test-result statement in a DSSE envelope or a Sigstore
                         bundle, as JSON text.'
@@ -1264,6 +1268,15 @@ spec:
                       description: User who attested it. Stamped by the API server.
                       maxLength: 253
                       type: string
+                    commits:
+                      description: 'With since: it covers only these commits, and those that their pull requests have
+                        brought.'
+                      items:
+                        maxLength: 64
+                        pattern: ^[0-9a-f]{12,64}$
+                        type: string
+                      maxItems: 64
+                      type: array
                     digest:
                       description: Digest of the report.
                       maxLength: 71
@@ -1723,11 +1736,11 @@ spec:
                     maxItems: 1024
                     type: array
                   joins:
-                    description: How the revision relates to one of the commits in sourceRequest.since. It never changes
-                      once written.
+                    description: How the revision relates to one of the commits in sourceRequest.since. The last one about
+                      it counts.
                     items:
-                      description: How the revision relates to one of the commits in sourceRequest.since. It never changes
-                        once written.
+                      description: How the revision relates to one of the commits in sourceRequest.since. The last one
+                        about it counts.
                       properties:
                         base:
                           description: The first parent at which the commits end. It differs from since if that came in
@@ -1735,9 +1748,26 @@ spec:
                           maxLength: 64
                           pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
                           type: string
+                        bases:
+                          description: All commits of since at which those of the revision end. Absent with only first
+                            parents.
+                          items:
+                            maxLength: 64
+                            pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
+                            type: string
+                          maxItems: 256
+                          type: array
+                        dropped:
+                          description: The newest 100 commits of since that the revision lacks.
+                          items:
+                            maxLength: 64
+                            pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
+                            type: string
+                          maxItems: 100
+                          type: array
                         gap:
-                          description: 'Diverged: since is not in the history of the revision. TooLong: not all commits
-                            were read.'
+                          description: 'Diverged: the revision lacks since, and branching does not explain that. TooLong:
+                            not all commits were read.'
                           enum:
                           - Diverged
                           - TooLong
@@ -1768,7 +1798,7 @@ spec:
                   ranges:
                     description: The commits that no other release of the application had in its status.
                     items:
-                      description: Consecutive first parents. It never changes once written.
+                      description: Some of the commits. It never changes once written.
                       properties:
                         base:
                           description: First parent of the oldest commit.
@@ -1778,7 +1808,7 @@ spec:
                         merges:
                           description: Newest first.
                           items:
-                            description: What one pull request or one direct push has added to the branch.
+                            description: What one pull request or one direct push has added to a branch.
                             properties:
                               authors:
                                 description: Authors and co-authors of these commits that pullRequest does not name.
@@ -1788,9 +1818,21 @@ spec:
                                   type: string
                                 maxItems: 512
                                 type: array
+                              branches:
+                                description: Branches where reviews count that got it without a pull request into one
+                                  of them.
+                                items:
+                                  maxLength: 320
+                                  minLength: 1
+                                  type: string
+                                maxItems: 64
+                                type: array
+                              clean:
+                                description: 'true: it merges its two parents, and has no changes of its own.'
+                                type: boolean
                               commits:
-                                description: 'First parents, newest first: the merge commit, the squashed commit, or all
-                                  rebased ones.'
+                                description: 'Consecutive first parents, newest first. With pullRequest: the merge commit,
+                                  the squashed commit, or all rebased ones.'
                                 items:
                                   maxLength: 64
                                   pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
@@ -1798,6 +1840,32 @@ spec:
                                 maxItems: 10000
                                 minItems: 1
                                 type: array
+                              files:
+                                description: 'With pusher: the files that it changes.'
+                                items:
+                                  maxLength: 320
+                                  minLength: 1
+                                  type: string
+                                maxItems: 64
+                                type: array
+                              onto:
+                                description: 'For a fast-forward whose other commits are listed apart: where the branch
+                                  was before.'
+                                maxLength: 64
+                                pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
+                                type: string
+                              parents:
+                                description: Parents of the oldest commit. Absent in readings that have only first parents.
+                                items:
+                                  maxLength: 64
+                                  pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
+                                  type: string
+                                maxItems: 256
+                                type: array
+                              problem:
+                                description: Why the server cannot tell how it was reviewed.
+                                maxLength: 512
+                                type: string
                               pullRequest:
                                 description: A pull request or merge request that was merged into this repository. All
                                   times are the server's.
@@ -1815,6 +1883,14 @@ spec:
                                     maxLength: 320
                                     minLength: 1
                                     type: string
+                                  coAuthors:
+                                    description: Those of the authors whom only trailers name.
+                                    items:
+                                      maxLength: 320
+                                      minLength: 1
+                                      type: string
+                                    maxItems: 512
+                                    type: array
                                   head:
                                     description: Its last commit.
                                     maxLength: 64
@@ -1879,6 +1955,10 @@ spec:
                                         lacksWriteAccess:
                                           description: 'true: the account cannot write to the repository.'
                                           type: boolean
+                                        sameChanges:
+                                          description: 'true: despite later pushes, exactly the changes that it approved
+                                            were merged.'
+                                          type: boolean
                                       required:
                                       - by
                                       - decision
@@ -1886,6 +1966,11 @@ spec:
                                       type: object
                                     maxItems: 512
                                     type: array
+                                  source:
+                                    description: Branch from which it was merged, unless that is in a fork.
+                                    maxLength: 320
+                                    minLength: 1
+                                    type: string
                                 required:
                                 - number
                                 - branch
@@ -1893,6 +1978,11 @@ spec:
                                 - mergedAt
                                 - opener
                                 type: object
+                              pusher:
+                                description: 'For a commit that names only exempt authors: who pushed it.'
+                                maxLength: 320
+                                minLength: 1
+                                type: string
                             required:
                             - commits
                             type: object
@@ -1934,6 +2024,22 @@ spec:
               sourceRequest:
                 description: What the connector has to read, because environments with entry.reviews need it.
                 properties:
+                  branches:
+                    description: Branches where reviews count in these environments.
+                    items:
+                      maxLength: 320
+                      minLength: 1
+                      type: string
+                    maxItems: 512
+                    type: array
+                  exempt:
+                    description: Accounts that are exempt in these environments.
+                    items:
+                      maxLength: 320
+                      minLength: 1
+                      type: string
+                    maxItems: 512
+                    type: array
                   refs:
                     description: Branches that may contain it, and tags that may point to it.
                     items:

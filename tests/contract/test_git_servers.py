@@ -142,6 +142,17 @@ class GitServerContract:
         repository.retarget(number, "main")
         pull = await merged(server, repository, repository.merge(number))
         assert (pull.base_branch, standing_approvals(pull)) == ("main", set())
+        assert not any(review.is_for_same_changes for review in pull.reviews)
+
+    async def test_branches_part_at_their_merge_base(self, server, repository):
+        fork = repository.push("main", "dana")
+        side, head = repository.push("side", "dana"), repository.push("main", "dana")
+        facts = await server.repository(repository.path)
+        assert (await server.branch(facts, "side"), await server.branch(facts, "missing")) == (side, None)
+        assert (set(await server.between(facts, side, head)), await server.between(facts, head, fork)) == ({head}, {})
+        assert list(await server.merge_bases(facts, side, head)) == [fork]
+        pushed = await server.pushed_files(facts, (await server.between(facts, fork, side))[side])
+        assert (pushed.account, len(pushed.paths)) == ("dana", 1)
 
     async def test_pushers_of_a_lasting_branch_end_with_its_last_merge(self, server, repository):
         for account in ("rita", "dana"):

@@ -1,13 +1,13 @@
 """A Git server in memory. Tests act on a ``FakeRepository`` as people would; each act takes one second."""
 
 import hashlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Literal
 
 from lockflight.ports.errors import GoneError, PortError
-from lockflight.ports.git_servers import Author, Commit, Decision, PullRequest, Repository, Review
+from lockflight.ports.git_servers import Author, Commit, Decision, PullRequest, PushedFiles, Repository, Review
 
 MergeStyle = Literal["merge", "squash", "rebase", "fast-forward", "by-hand"]
 """``by-hand``: somebody pushes a merge commit with further changes, and the server shows the pull request as merged."""
@@ -38,6 +38,8 @@ class FakePull:
     opened_at: datetime
     reviews: list[Review] = field(default_factory=list)
     retargeted_at: datetime | None = None
+    earlier_base: str | None = None
+    """The head of its base branch before that."""
     style: MergeStyle | None = None
     own_commits: tuple[str, ...] = ()
     """Newest first; known after the merge."""
@@ -61,12 +63,21 @@ class FakeRepository:
         self.readers: set[str] = set()
         self.first = self.push("main", "founder")
 
-    def push(self, branch: str, by: str, *, written_by: str | None = None, co_authors: Sequence[str] = ()) -> str:
+    def push(
+        self, branch: str, by: str, *, written_by: str | None = None, co_authors: Sequence[str] = (), file: str = ""
+    ) -> str:
         """Push a new commit. A new branch starts at ``main``."""
         parent = self.branches.get(branch) or self.branches.get("main")
         authors = (author(written_by or by), *(Author(author(name).email) for name in co_authors))
-        sha = self._commit((parent,) if parent else (), authors, (f"file-{len(self.commits)}",))
+        sha = self._commit((parent,) if parent else (), authors, (file or f"file-{len(self.commits)}",))
         self.move(branch, sha, by)
+        return sha
+
+    def push_merge(self, branch: str, other: str, by: str, *, adding: Sequence[str] = ()) -> str:
+        """Merge another branch without a pull request, as "Update branch" does. ``adding`` makes it an evil merge."""
+        ours, theirs = self.branches[branch], self.branches[other]
+        files = (*sorted(self.files(theirs) - self.files(ours)), *adding)
+        self.move(branch, sha := self._commit((ours, theirs), (author(by),), files), by)
         return sha
 
     def move(self, branch: str, sha: str, by: str, *, is_merge: bool = False) -> None:
@@ -83,6 +94,7 @@ class FakeRepository:
         return number
 
     def retarget(self, number: int, base: str) -> None:
+        self.pulls[number].earlier_base = self.branches[self.pulls[number].base]
         self.pulls[number].base, self.pulls[number].retargeted_at = base, self._tick()
 
     def review(self, number: int, by: str, decision: Decision = Decision.APPROVED) -> None:
@@ -99,7 +111,7 @@ class FakeRepository:
         pull = self.pulls[number]
         head, tip = self.branches[pull.branch], self.branches[pull.base]
         own = self.between(tip, head)
-        files = tuple(name for commit in reversed(own) for name in self.changes[commit.sha])
+        files = tuple(sorted(self.files(head) - self.files(tip))) if own[1:] else self.changes[head] if own else ()
         added: list[str] = []
         if style == "fast-forward":
             added = [commit.sha for commit in own]
@@ -120,12 +132,16 @@ class FakeRepository:
             base_repository_id=self.facts.id,
             base_branch=pull.base,
             head=head,
+            head_branch=pull.branch,
             merge_commit=added[0],
             commits=tuple(added),
             is_merged_unchanged=style != "by-hand",
             merged_at=self.now,
             opener=pull.opener,
             authors=tuple(dict.fromkeys(person for commit in own for person in commit.authors)),
+            co_authors=tuple(
+                {p for c in own for p in c.authors[1:] if p.email not in {each.authors[0].email for each in own}}
+            ),
             pushers=tuple(sorted({push.account for push in pushes})),
             last_push=max(pushes[-1].at, pull.retargeted_at or pushes[-1].at),
             reviews=(),
@@ -157,6 +173,27 @@ class FakeRepository:
         """``git rev-list BASE..HEAD``, newest first."""
         wanted = self.ancestors(head) - self.ancestors(base)
         return [commit for commit in reversed(self.commits.values()) if commit.sha in wanted]
+
+    def files(self, sha: str) -> set[str]:
+        return {name for commit in self.first_parents(sha) for name in self.changes[commit.sha]}
+
+    def added(self, since: str, head: str = "main") -> list[str]:
+        """``git rev-list --topo-order SINCE..HEAD``, with a merged branch right after its merge."""
+        seen, order = self.ancestors(since), []
+
+        def visit(sha: str) -> None:
+            if sha not in seen:
+                seen.add(sha)
+                for parent in self.commits[sha].parents:
+                    visit(parent)
+                order.append(sha)
+
+        visit(self.branches.get(head, head))
+        return order[::-1]
+
+    def with_own(self, *merges: str) -> list[str]:
+        """Each of these commits, followed by those that it has merged."""
+        return [sha for merge in merges for sha in self.added(self.commits[merge].parents[0], merge)]
 
     def authors_with(self, commit: Commit, earlier: set[str]) -> tuple[Author, ...]:
         """Of the commit, and of those that it has merged."""
@@ -202,6 +239,27 @@ class FakeGitServer:
     async def contains(self, repository: Repository, branch: str, commit: str) -> bool:
         found = self._find(repository.path, commit)
         return branch in found.branches and commit in found.ancestors(found.branches[branch])
+
+    async def branch(self, repository: Repository, name: str) -> str | None:
+        return self._find(repository.path).branches.get(name)
+
+    async def between(self, repository: Repository, base: str, head: str) -> Mapping[str, Commit]:
+        return {commit.sha: commit for commit in self._find(repository.path, base, head).between(base, head)}
+
+    async def merge_bases(self, repository: Repository, one: str, other: str) -> Sequence[str]:
+        found = self._find(repository.path, one, other)
+        common = found.ancestors(one) & found.ancestors(other)
+        return sorted(common - {parent for sha in common for parent in found.commits[sha].parents})
+
+    async def is_clean_merge(self, repository: Repository, commit: Commit) -> bool:
+        files = self._find(repository.path).files
+        return len(commit.parents) == 2 and files(commit.sha) == files(commit.parents[0]) | files(commit.parents[1])
+
+    async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:
+        found = self._find(repository.path)
+        push = next((each for each in found.pushes if each.after == commit.sha), None)
+        is_plain = push is not None and len(commit.parents) == 1
+        return PushedFiles(account=push.account, paths=found.changes[commit.sha]) if is_plain else None
 
     async def tag(self, repository: Repository, name: str) -> str | None:
         return self._find(repository.path).tags.get(name)

@@ -1,5 +1,6 @@
 """What both stand-ins share: the login, pages, faults, and a record of the traffic."""
 
+import hashlib
 import json
 from dataclasses import dataclass
 
@@ -110,5 +111,9 @@ def merge_base(repository, one, other):
     return next((sha for sha in reversed(repository.commits) if sha in common), None)
 
 
+def hash_of(text):
+    return hashlib.sha256(text.encode()).hexdigest()[:40]
+
+
 def files_of(repository, sha):
-    return {name for commit in repository.first_parents(sha) for name in repository.changes[commit.sha]}
+    return repository.files(sha)

@@ -1,13 +1,12 @@
 """GitHub Enterprise Server. Its answers have the fields that the adapters read, and some that invite mistakes."""
 
-import hashlib
 import itertools
 from datetime import timedelta
 
 import jwt
 
 from lockflight.ports.git_servers import Decision
-from tests.git_stand_ins.base import StandIn, merge_base, message_of, refusal
+from tests.git_stand_ins.base import StandIn, hash_of, merge_base, message_of, refusal
 
 APP_ID = "4711"
 _STATES = {
@@ -22,7 +21,7 @@ def _time(at):
 
 
 def _tag_object(sha):
-    return hashlib.sha256(sha.encode()).hexdigest()[:40]
+    return hash_of(sha)
 
 
 def _commit(commit):
@@ -54,6 +53,9 @@ class GitHubStandIn(StandIn):
             ("GET", root + "/installation", self._installation),
             ("GET", root + "/git/ref/{ref:.+}", self._ref),
             ("GET", root + "/git/tags/{sha}", self._tag),
+            ("GET", root + "/git/commits/{sha}", self._git_commit),
+            ("GET", root + "/git/trees/{sha}", self._tree),
+            ("GET", root + "/pulls/{number}", self._one_pull),
             ("GET", root + "/compare/{range}", self._compare),
             ("GET", root + "/commits/{sha}/pulls", self._pulls),
             ("GET", root + "/activity", self._activity),
@@ -143,33 +145,53 @@ class GitHubStandIn(StandIn):
             ]
         return self.answer(request, answer)
 
+    async def _git_commit(self, request):
+        sha = request.match_info["sha"]
+        if sha not in self._find(request).commits:
+            raise refusal(404, "Not Found")
+        return self.answer(request, {"sha": sha, "tree": {"sha": sha[::-1]}})
+
+    async def _tree(self, request):
+        names = sorted(self._find(request).files(request.match_info["sha"][::-1]))
+        entries = [{"path": name, "mode": "100644", "type": "blob", "sha": hash_of(name)} for name in names]
+        return self.answer(request, {"tree": entries, "truncated": False})
+
+    def _pull(self, request, pull, sha=None):
+        repository, merged = self._find(request), pull.merged
+        own = {"id": int(repository.facts.id), "full_name": repository.facts.path}
+        found = {
+            "number": pull.number,
+            "state": "closed" if merged else "open",
+            "user": {"login": pull.opener},
+            "merged_at": merged and _time(merged.merged_at),
+            "base": {"ref": pull.base, "repo": own},
+            "head": {
+                "ref": pull.branch,
+                "repo": own,
+                "sha": merged.head if merged else repository.branches[pull.branch],
+            },
+        }
+        # Before the merge, it is a test commit, which anybody can fetch and push.
+        if request.headers.get("X-GitHub-Api-Version") == "2022-11-28":
+            found["merge_commit_sha"] = merged.merge_commit if merged else sha
+        return found
+
+    async def _one_pull(self, request):
+        if (pull := self._find(request).pulls.get(int(request.match_info["number"]))) is None:
+            raise refusal(404, "Not Found")
+        return self.answer(request, self._pull(request, pull))
+
     async def _pulls(self, request):
         repository, sha = self._find(request), request.match_info["sha"]
-        own = {"id": int(repository.facts.id), "full_name": repository.facts.path}
-        pulls = []
-        for pull in reversed(repository.pulls.values()):
-            merged = pull.merged
-            if sha in (
-                (*merged.commits, *pull.own_commits)
-                if merged
-                else repository.ancestors(repository.branches[pull.branch])
-            ):
-                pulls.append(
-                    {
-                        "number": pull.number,
-                        "user": {"login": pull.opener},
-                        "merged_at": merged and _time(merged.merged_at),
-                        "base": {"ref": pull.base, "repo": own},
-                        "head": {
-                            "ref": pull.branch,
-                            "repo": own,
-                            "sha": merged.head if merged else repository.branches[pull.branch],
-                        },
-                    }
-                )
-                # Before the merge, it is a test commit, which anybody can fetch and push.
-                if request.headers.get("X-GitHub-Api-Version") == "2022-11-28":
-                    pulls[-1]["merge_commit_sha"] = merged.merge_commit if merged else sha
+
+        def commits_of(pull):
+            if pull.merged:
+                return (*pull.merged.commits, *pull.own_commits)
+            return repository.ancestors(repository.branches[pull.branch])
+
+        pulls = [
+            self._pull(request, pull, sha) for pull in reversed(repository.pulls.values()) if sha in commits_of(pull)
+        ]
         return self._list(request, pulls)
 
     async def _activity(self, request):
@@ -189,16 +211,19 @@ class GitHubStandIn(StandIn):
         return self._list(request, entries, "after")
 
     async def _timeline(self, request):
-        pull = self._find(request).pulls[int(request.match_info["number"])]
+        repository = self._find(request)
+        pull = repository.pulls[int(request.match_info["number"])]
+        head = pull.merged.head if pull.merged else repository.branches[pull.branch]
+        merged_at = pull.merged and pull.merged.merged_at
 
         def reviewed(account, state, at):
             # As after a force push, which can move a review to the new head.
-            review = {"user": {"login": account}, "state": state, "commit_id": pull.merged.head}
+            review = {"user": {"login": account}, "state": state, "commit_id": head}
             return {"event": "reviewed", "submitted_at": _time(at), **review}
 
         events = [reviewed(review.account, _STATES[review.decision], review.at) for review in pull.reviews]
-        events += [reviewed(review.account, "commented", pull.merged.merged_at) for review in pull.reviews]
-        for name, at in (("base_ref_changed", pull.retargeted_at), ("merged", pull.merged.merged_at)):
+        events += [reviewed(review.account, "commented", merged_at or review.at) for review in pull.reviews]
+        for name, at in (("base_ref_changed", pull.retargeted_at), ("merged", merged_at)):
             events += [{"event": name, "created_at": _time(at)}] if at else []
         return self._list(request, events)
 

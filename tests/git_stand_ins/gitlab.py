@@ -1,11 +1,12 @@
 """GitLab, with a project that keeps approvals after a push. It has no style ``rebase``, but ``fast-forward``."""
 
 import zlib
+from dataclasses import replace
 
 from aiohttp import web
 
 from lockflight.ports.git_servers import Decision
-from tests.git_stand_ins.base import StandIn, files_of, merge_base, message_of, refusal
+from tests.git_stand_ins.base import StandIn, files_of, hash_of, merge_base, message_of, refusal
 
 _NOTES = {
     Decision.APPROVED: "approved this merge request",
@@ -42,6 +43,8 @@ class GitLabStandIn(StandIn):
             ("GET", root + "/repository/commits", self._commits),
             ("GET", root + "/repository/commits/{sha}/merge_requests", self._merge_requests),
             ("GET", root + "/repository/compare", self._compare),
+            ("GET", root + "/repository/tree", self._tree),
+            ("GET", request, self._one_request),
             ("HEAD", root + "/repository/files/{name}", self._file),
             ("GET", root + "/members/all/{user}", self._member),
             ("GET", root + "/events", self._events),
@@ -103,30 +106,44 @@ class GitLabStandIn(StandIn):
         ]
         return self._list(request, commits, has_total=False)
 
+    def _request(self, repository, pull):
+        merged, project = pull.merged, int(repository.facts.id)
+        return {
+            "iid": pull.number,
+            "state": "merged" if merged else "opened",
+            "author": _user(pull.opener),
+            "created_at": _time(pull.opened_at),
+            "merged_at": merged and _time(merged.merged_at),
+            "sha": merged.head if merged else repository.branches[pull.branch],
+            "merge_commit_sha": merged.merge_commit if pull.style in ("merge", "by-hand") else None,
+            "squash_commit_sha": merged.merge_commit if pull.style == "squash" else None,
+            "source_branch": pull.branch,
+            "target_branch": pull.base,
+            "source_project_id": project,
+            "target_project_id": project,
+        }
+
+    async def _one_request(self, request):
+        if int(request.match_info["number"]) not in self._find(request).pulls:
+            raise refusal(404, "404 Not found")
+        return self.answer(request, self._request(self._find(request), self._pull(request)))
+
     async def _merge_requests(self, request):
         repository, sha = self._find(request), request.match_info["sha"]
-        found = []
-        for pull in reversed(repository.pulls.values()):
-            merged, project = pull.merged, int(repository.facts.id)
-            head = merged.head if merged else repository.branches[pull.branch]
-            if sha in ((*merged.commits, *pull.own_commits) if merged else (head,)):
-                found.append(
-                    {
-                        "iid": pull.number,
-                        "state": "merged" if merged else "opened",
-                        "author": _user(pull.opener),
-                        "created_at": _time(pull.opened_at),
-                        "merged_at": merged and _time(merged.merged_at),
-                        "sha": head,
-                        "merge_commit_sha": merged.merge_commit if pull.style in ("merge", "by-hand") else None,
-                        "squash_commit_sha": merged.merge_commit if pull.style == "squash" else None,
-                        "source_branch": pull.branch,
-                        "target_branch": pull.base,
-                        "source_project_id": project,
-                        "target_project_id": project,
-                    }
-                )
+        found = [
+            self._request(repository, pull)
+            for pull in reversed(repository.pulls.values())
+            if sha
+            in ((*pull.merged.commits, *pull.own_commits) if pull.merged else (repository.branches[pull.branch],))
+        ]
         return self._list(request, found)
+
+    async def _tree(self, request):
+        names = sorted(files_of(self._find(request), request.query["ref"]))
+        entries = [
+            {"id": hash_of(name), "name": name, "type": "blob", "path": name, "mode": "100644"} for name in names
+        ]
+        return self._list(request, entries, has_total=False)
 
     async def _compare(self, request):
         assert request.query["straight"] == "true"
@@ -173,14 +190,19 @@ class GitLabStandIn(StandIn):
 
     async def _versions(self, request):
         repository, pull = self._find(request), self._pull(request)
-        start = repository.commits[pull.merged.commits[-1]].parents[0]
-        pushes = [push for push in repository.pushes if push.branch == pull.branch and push.at < pull.merged.merged_at]
+        merged = pull.merged
+        start = repository.commits[merged.commits[-1]].parents[0] if merged else repository.branches[pull.base]
+        pushes = [push for push in repository.pushes if push.branch == pull.branch]
+        pushes = [push for push in pushes if merged is None or push.at < merged.merged_at]
         first = sum(push.at < pull.opened_at for push in pushes) - 1
+        retargeted_at, earlier = pull.retargeted_at or pushes[0].at, pull.earlier_base
+        # Another target branch makes a new version of the same head.
+        pushes += [replace(pushes[-1], at=retargeted_at)] if pushes[-1].at < retargeted_at else []
         versions = [
             {
                 "id": number,
                 "head_commit_sha": push.after,
-                "base_commit_sha": merge_base(repository, start, push.after),
+                "base_commit_sha": merge_base(repository, earlier if push.at < retargeted_at else start, push.after),
                 "start_commit_sha": start,
                 "created_at": _time(max(push.at, pull.opened_at)),
             }
@@ -192,7 +214,8 @@ class GitLabStandIn(StandIn):
         pull = self._pull(request)
         notes = [(review.at, review.account, _NOTES[review.decision], True) for review in pull.reviews]
         # Anybody can write these words.
-        notes += [(pull.merged.merged_at, review.account, _NOTES[Decision.APPROVED], False) for review in pull.reviews]
+        last = pull.merged.merged_at if pull.merged else self._find(request).now
+        notes += [(last, review.account, _NOTES[Decision.APPROVED], False) for review in pull.reviews]
         if pull.retargeted_at:
             notes.append(
                 (pull.retargeted_at, pull.opener, f"changed target branch from `other` to `{pull.base}`", True)

@@ -99,6 +99,25 @@ async def test_long_lists_and_a_deleted_branch(server, repository):
     assert (len(pull.commits), pull.pushers, standing_approvals(pull)) == (60, ("dana",), {"rita"})
 
 
+async def test_the_draft_of_a_review_is_no_error(server, repository):
+    repository.push("feature", "dana", files={"code": "one\n"})
+    number = repository.open("feature", "dana")
+    repository.call("POST", f"/pulls/{number}/reviews", {"event": "PENDING", "body": "Not yet."}, "sam")
+    repository.review(number, "rita")
+    assert standing_approvals(await merged(server, repository, repository.merge(number))) == {"rita"}
+
+
+@pytest.mark.parametrize("style", ["merge", "squash"])
+async def test_a_stacked_pull_request_keeps_its_approval_when_it_gets_its_target(server, repository, style):
+    repository.branches["upper"] = repository.push("lower", "dana", files={"src/code": "".join(LINES)})
+    repository.push("upper", "dana", files={"src/other": "more\n"})
+    repository.review(upper := repository.open("upper", "dana", "lower"), "rita")
+    repository.merge(repository.open("lower", "dana"), style)
+    repository.retarget(upper, "main")
+    pull = await merged(server, repository, repository.merge(upper, style))
+    assert (pull.is_merged_unchanged, [each.is_for_same_changes for each in pull.reviews]) == (True, [True])
+
+
 async def test_somebody_who_hides_their_activity_is_an_unknown_pusher(server, repository, gitea):
     gitea.call("PATCH", "/user/settings", {"hide_activity": True}, by="shy")
     for account in ("dana", "shy", "dana"):

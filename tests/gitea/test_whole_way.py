@@ -169,7 +169,7 @@ def test_changes_reach_production_by_merge_squash_and_rebase_and_an_auditor_chec
         repository.merge(number, style)
         team.sign(*team.build(version), layout=layout)
         name = team.propose(version)
-        commits = "2 commits" if style == "rebase" else "1 commit"
+        commits = {"merge": "3 commits", "squash": "1 commit", "rebase": "2 commits"}[style]
         line = f"{commits} in 1 pull request, all reviewed; 1 image built from them."
         eventually(lambda: line in " ".join(team.run("alice", "diff", name).split()), "the line for the board")  # noqa: B023
         team.finish(name)
@@ -177,20 +177,20 @@ def test_changes_reach_production_by_merge_squash_and_rebase_and_an_auditor_chec
     done = stack.lockflight("audit", "custody", *ALWAYS, "-o", "json", person="audra")
     report = json.loads(done.stdout)
     listed = [commit for each in reversed(report["deployments"]) for commit in each["commits"]]
-    first_parents = repository.git("rev-list", "--first-parent", f"{repository.first}..{team.head}").split()
+    added = repository.git("rev-list", "--topo-order", f"{repository.first}..{team.head}").split()
     assert [(each["id"], each["review"], each["reviewers"]) for each in listed] == [
-        (commit, "Reviewed", ["rita"]) for commit in first_parents
+        (commit, "Reviewed", ["rita"]) for commit in added
     ]
     assert (report["failure"], [each["kind"] for each in report["exceptions"]]) == (None, ["StartingCommit"])
     # An auditor cannot read Helm's storage, and the operator compares it only an hour later.
     assert (done.returncode, {each["flaw"] for each in report["findings"]}) == (1, {"NotCompared"})
-    assert "4 commits in 3 deployments" in team.run("admin", "audit", "custody", *ALWAYS)
+    assert "6 commits in 3 deployments" in team.run("admin", "audit", "custody", *ALWAYS)
 
     clone = team.auditors_clone("audit")
     for pack in (team.export("a.tar.gz", "--archive", str(team.archive)), team.export("b.tar.gz", "--plain-http")):
         code, told = team.verify(pack, clone)
         checked = told["custody"]["checkedCommits"], told["custody"]["checkedDocuments"]
-        assert (code, told["custody"]["problems"], checked) == (0, [], (4, 12))
+        assert (code, told["custody"]["problems"], checked) == (0, [], (6, 12))
 
 
 def test_the_gates_and_the_auditor_notice_each_link_that_is_removed_or_altered(team: Team) -> None:

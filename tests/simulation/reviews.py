@@ -46,7 +46,8 @@ class Git:
             parent = self.versions[repository.branches["main"]]
             approver = CODER if facts.flaw == "review" else "rita"
             commit = repository.push("main", CODER) if facts.flaw == "push" else repository.change(CODER, [approver])
-            self._commits[facts.version], self.versions[commit] = commit, facts.version
+            self._commits[facts.version] = commit
+            self.versions |= dict.fromkeys(repository.with_own(commit), facts.version)
             self._model.commits[facts.version] = Commit(parent, is_reviewed=facts.flaw not in ("push", "review"))
         return {"repository": URL, "revision": self._commits[facts.version]}
 

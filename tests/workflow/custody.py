@@ -91,6 +91,11 @@ def brought(report: Mapping[str, Any]) -> list[tuple[str, list[str]]]:
     return [(each["version"], [commit["id"] for commit in each["commits"]]) for each in report["deployments"]]
 
 
+def with_own(bank: GitWorld, *deployments: tuple[str, list[str]]) -> list[tuple[str, list[str]]]:
+    """What ``brought`` says of deployments with these first parents."""
+    return [(version, bank.repository.with_own(*merges)) for version, merges in deployments]
+
+
 def exceptions(report: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Kind and details, without those that only say where the rules begin."""
     expected = ("StartingCommit", "NotChecked")

@@ -76,7 +76,7 @@ class GitWorld:
         gates = (await self.world.status("Promotion", promotion))["gates"]
         return str(next(each["message"] for each in gates if each["name"] == gate))
 
-    async def waive(self, release: str, since: str | None, by: str = "walter") -> None:
+    async def waive(self, release: str, since: str | None, by: str = "walter", **given: Any) -> None:
         """Waive the reviews of the commits after ``since``."""
-        given = {"since": since} if since else {}
+        given |= {"since": since} if since else {}
         await self.world.attest(release, "pull-request", "NotApplicable", by, role="cab", reason="read it", **given)

@@ -19,7 +19,7 @@ from tests.workflow import hubs
 from tests.workflow import test_bulk as bulk
 from tests.workflow import test_provenance as provenance
 from tests.workflow import test_scans as scans
-from tests.workflow.custody import QUARTER, Audited, brought, exceptions
+from tests.workflow.custody import QUARTER, Audited, brought, exceptions, with_own
 from tests.workflow.reviews import URL
 from tests.workflow.test_clusters import IN_PROD, connect
 from tests.workflow.test_emergency import RULE
@@ -53,9 +53,9 @@ async def test_every_commit_is_listed_with_its_review_and_approval_after_its_obj
 
     report = await bank.report()
     assert (report["exitCode"], exceptions(report)) == (0, [])
-    assert brought(report) == [("1.0.0", [first]), ("1.2.0", [squashed, merged])]
+    assert brought(report) == with_own(bank, ("1.0.0", [first]), ("1.2.0", [squashed, merged]))
     (span,) = report["ranges"]
-    assert (span["from"], span["to"], span["commits"], span["state"]) == (bank.repository.first, squashed, 3, "Joined")
+    assert (span["from"], span["to"], span["commits"], span["state"]) == (bank.repository.first, squashed, 5, "Joined")
     last = report["deployments"][-1]
     assert (last["approvers"], last["change"], last["images"]) == (["alice (cab)"], "chg-payments-1.2.0", [IMAGE])
     commit = last["commits"][1]
@@ -63,10 +63,10 @@ async def test_every_commit_is_listed_with_its_review_and_approval_after_its_obj
 
     text = (await bank.command("audit", "custody", QUARTER)).stdout
     assert text.index("StartingCommit") < text.index("Commit ranges") < text.index(merged[:12])
-    assert "3 commits in 2 deployments" in text
+    assert "5 commits in 2 deployments" in text
     rows = list(csv.DictReader(io.StringIO((await bank.command("audit", "custody", QUARTER, "-o", "csv")).stdout)))
     listed = [row["Exception"] or row["Commit"] for row in rows]
-    assert listed == ["StartingCommit", "NotChecked", first, squashed, merged]
+    assert listed == ["StartingCommit", "NotChecked", *bank.repository.with_own(first, squashed, merged)]
     assert (rows[-1]["Reviewers"], rows[-1]["Charts and images"]) == ("rita, ravi", f"{IMAGE}: not checked")
 
 
@@ -84,14 +84,15 @@ async def test_ranges_join_through_a_failure_a_rollback_a_roll_forward_and_a_con
 
     report = await bank.report()
     assert (report["exitCode"], exceptions(report)) == (0, [])
-    assert brought(report) == [
+    assert brought(report) == with_own(
+        bank,
         ("1.0.0", [first]),
         ("1.1.0", [second]),
         ("1.2.0", [third, second]),
         ("1.0.0", []),
         ("1.3.0", [fourth, third, second]),
         ("1.3.0+cfg.1", []),
-    ]
+    )
     assert report["deployments"][1]["starts"][0]["outcome"] == "RolledBack"
     # A period that begins with the rollback joins what ran before it.
     later = await bank.report("--from", report["deployments"][3]["at"], "--to", "2026-12-31")
@@ -125,8 +126,9 @@ async def test_a_hotfix_joins_and_is_only_dropped_if_its_commit_is_not_merged_ba
     await bank.ship("1.1.0", includes=["payments-1.0.1"])
 
     report = await bank.report()
-    assert (report["exitCode"], brought(report)[1:]) == (0, [("1.0.1", [fix]), ("1.1.0", [merged, feature])])
-    assert report["deployments"][-1]["dropped"] == ([fix] if back_merge == "squash" else [])
+    expected = [("1.0.1", repository.with_own(fix)), ("1.1.0", [merged, *repository.with_own(feature)])]
+    assert (report["exitCode"], brought(report)[1:]) == (0, expected)
+    assert report["deployments"][-1]["dropped"] == (repository.with_own(fix) if back_merge == "squash" else [])
 
 
 async def emergency(bank: Audited, release: str) -> None:
@@ -193,13 +195,13 @@ async def test_a_direct_push_and_its_waiver_come_first(bank: Audited) -> None:
     await bank.waive(release, ran)
     assert await bank.deploy(release) == "Succeeded"
 
-    report = await bank.report()
+    report, waived = await bank.report(), bank.repository.added(ran)
     assert (report["exitCode"], exceptions(report)) == (
         0,
         [
             ("DirectPush", f"{pushed[:12]} by dana <dana@bank.example>"),
             ("Unreviewed", "pull request #2 by dana has 0 of 1 approvals"),
-            ("Waiver", f"review of {head(bank)[:12]}, {pushed[:12]}: walter"),
+            ("Waiver", f"review of {', '.join(each[:12] for each in waived)}: walter"),
         ],
     )
     assert {each["review"] for each in report["deployments"][-1]["commits"]} == {"Waived"}
@@ -217,7 +219,8 @@ async def test_a_force_push_is_a_gap_even_if_it_was_waived_and_names_what_it_dro
 
     report = await bank.report()
     assert (report["exitCode"], [kind for kind, _ in exceptions(report)]) == (1, ["Gap", "Waiver", "Dropped"])
-    assert (report["deployments"][-1]["dropped"], brought(report)[-1]) == ([dropped], ("1.2.0", [instead]))
+    assert report["deployments"][-1]["dropped"] == bank.repository.with_own(dropped)
+    assert brought(report)[-1:] == with_own(bank, ("1.2.0", [instead]))
 
 
 async def test_what_got_in_while_the_rule_was_off_is_a_gap(bank: Audited) -> None:
@@ -230,7 +233,7 @@ async def test_what_got_in_while_the_rule_was_off_is_a_gap(bank: Audited) -> Non
 
     report = await bank.report()
     assert (report["exitCode"], report["ranges"][0]["state"]) == (1, "Gap")
-    assert brought(report)[1:] == [("1.1.0", []), ("1.2.0", [last])]
+    assert brought(report)[1:] == with_own(bank, ("1.1.0", []), ("1.2.0", [last]))
     ((kind, details),) = exceptions(report)
     assert (kind, unread[:12] in details) == ("Gap", True)
     # The next period is whole again, and says on which unchecked commit it builds.
@@ -265,7 +268,7 @@ async def test_several_clusters_get_one_list_of_commits(fake: FakeWorld) -> None
         await bank.ship(version)
 
     report = await bank.report()
-    assert (report["exitCode"], exceptions(report), brought(report)) == (0, [], commits)
+    assert (report["exitCode"], exceptions(report), brought(report)) == (0, [], with_own(bank, *commits))
     assert [each["cluster"] for each in report["deployments"][-1]["starts"]] == ["eu", "us"]
 
 
@@ -287,7 +290,7 @@ async def test_ranges_join_across_a_restore(monkeypatch: pytest.MonkeyPatch) -> 
 
     report = await new.report()
     assert (report["exitCode"], exceptions(report)) == (0, [])
-    assert brought(report) == [("1.0.0", [first]), ("1.1.0", [second])]
+    assert brought(report) == with_own(new, ("1.0.0", [first]), ("1.1.0", [second]))
 
 
 async def test_a_modification_by_hand_and_an_image_that_an_emergency_left_unsigned_are_exceptions(
@@ -377,7 +380,7 @@ async def test_those_who_decide_see_one_line_that_follows_the_facts_and_voids_no
     await bank.retry()
     await bank.waive(release, ran)
     change = await stored(bank, name)
-    line = "2 commits in 1 pull request, 1 not reviewed; 1 image built from them; 1 waiver."
+    line = "3 commits in 1 pull request, 1 not reviewed; 1 image built from them; 1 waiver."
     assert change.status.plan_digest == unknown.status.plan_digest
     assert brief.what_changes(change)[-1] == line
     assert ("Custody for production", line) in agenda.facts_to_decide(change, ZoneInfo("UTC"))
@@ -400,7 +403,7 @@ async def test_the_line_says_all_reviewed_only_if_they_are(bank: Audited) -> Non
     for style in ("merge", "squash", "rebase"):
         bank.repository.change(style=style)
     change = await stored(bank, await bank.propose(await bank.release("1.1.0")))
-    assert brief.what_changes(change)[-1] == "3 commits in 3 pull requests, all reviewed."
+    assert brief.what_changes(change)[-1] == "4 commits in 3 pull requests, all reviewed."
     assert agenda.topics_of(change) == ()
 
 

@@ -11,7 +11,7 @@ import pytest
 from lockflight.insight.views import brief
 from tests.workflow import hubs
 from tests.workflow import test_provenance as provenance
-from tests.workflow.custody import QUARTER, Audited, brought, exceptions
+from tests.workflow.custody import QUARTER, Audited, brought, exceptions, with_own
 from tests.workflow.reviews import URL
 from tests.workflow.test_clusters import IN_PROD, connect
 from tests.workflow.test_custody import bank as bank
@@ -62,7 +62,7 @@ async def test_an_image_of_an_earlier_release_is_not_said_to_be_built_from_the_n
     assert await bank.deploy(release) == "Succeeded"
     bank.repository.change()
     await bank.ship("1.2.0")
-    assert await line_of(bank, "chg-payments-1.2.0") == "1 commit in 1 pull request, all reviewed; 1 image signed."
+    assert await line_of(bank, "chg-payments-1.2.0") == "2 commits in 1 pull request, all reviewed; 1 image signed."
 
 
 async def test_a_force_push_is_a_gap_although_a_hotfix_ran(bank: Audited) -> None:
@@ -93,7 +93,7 @@ async def test_a_commit_counts_once_although_two_environments_get_it(bank: Audit
     await bank.settle()
     await world.approve(name)
     await bank.settle()
-    assert "1 commit in 2 deployments" in (await bank.command("audit", "custody", QUARTER)).stdout
+    assert "2 commits in 2 deployments" in (await bank.command("audit", "custody", QUARTER)).stdout
 
 
 async def test_authors_and_reasons_bring_neither_formulas_nor_control_characters(bank: Audited) -> None:
@@ -130,7 +130,7 @@ async def test_ranges_join_after_a_failure_that_stays_and_after_a_removal(bank: 
 
     report = await bank.report()
     assert (report["exitCode"], exceptions(report)) == (0, [])
-    assert brought(report)[1:] == [("1.1.0", [failed]), ("1.2.0", [repaired, failed]), ("1.3.0", [again])]
+    assert brought(report)[1:] == with_own(bank, ("1.1.0", [failed]), ("1.2.0", [repaired, failed]), ("1.3.0", [again]))
 
 
 async def test_a_cluster_that_is_behind_decides_and_periods_split_without_a_loss(fake: FakeWorld) -> None:
@@ -140,14 +140,14 @@ async def test_a_cluster_that_is_behind_decides_and_periods_split_without_a_loss
         await fake.edit("Environment", "production", target={"clusters": clusters})
         commits.append(bank.repository.change())
         await bank.ship(version)
-    assert await line_of(bank, "chg-payments-1.2.0") == "2 commits in 2 pull requests, all reviewed."
+    assert await line_of(bank, "chg-payments-1.2.0") == "4 commits in 2 pull requests, all reviewed."
 
     last = datetime.fromisoformat((await bank.report())["deployments"][-1]["at"])
     edge = last.astimezone(timezone(timedelta(hours=-8))).isoformat()
     before = await bank.report("--from", "2026-10-01", "--to", edge)
     after = await bank.report("--from", edge, "--to", "2026-12-31")
-    assert (before["exitCode"], brought(before)) == (0, [("1.0.0", commits[:1]), ("1.1.0", commits[1:2])])
-    assert (after["exitCode"], brought(after)) == (0, [("1.2.0", [commits[2], commits[1]])])
+    assert (before["exitCode"], brought(before)) == (0, with_own(bank, ("1.0.0", commits[:1]), ("1.1.0", commits[1:2])))
+    assert (after["exitCode"], brought(after)) == (0, with_own(bank, ("1.2.0", [commits[2], commits[1]])))
 
 
 async def test_a_deployment_whose_records_were_lost_with_the_hub_fails_the_report(monkeypatch) -> None:
@@ -181,8 +181,8 @@ async def test_two_applications_of_one_repository_have_ranges_of_their_own(bank:
 
     report = await bank.report()
     assert (report["exitCode"], exceptions(report)) == (0, [])
-    assert brought(report)[1:] == [("2.0.0", [second, first]), ("1.1.0", [third, second])]
-    assert "3 commits in 3 deployments" in (await bank.command("audit", "custody", QUARTER)).stdout
+    assert brought(report)[1:] == with_own(bank, ("2.0.0", [second, first]), ("1.1.0", [third, second]))
+    assert "6 commits in 3 deployments" in (await bank.command("audit", "custody", QUARTER)).stdout
 
 
 async def test_a_record_that_cannot_be_read_fails_the_report(bank: Audited) -> None:

@@ -155,8 +155,8 @@ def problems(told: dict[str, Any]) -> str:
 
 def test_an_auditor_checks_commits_and_signatures_again_and_learns_what_rests_on_a_word(case: Case) -> None:
     told = case.verify()
-    assert (told["problems"], told["exceptions"], told["checkedCommits"], told["checkedDocuments"]) == ([], [], 5, 4)
-    assert told["summary"] == "5 commits in 2 deployments, 0 exceptions."
+    assert (told["problems"], told["exceptions"], told["checkedCommits"], told["checkedDocuments"]) == ([], [], 8, 4)
+    assert told["summary"] == "8 commits in 2 deployments, 0 exceptions."
     assert told["links"]["Reviews and branches"].startswith("the connector's word")
     assert "Reviewed" in case.files["custody.csv"].decode()
 

@@ -64,17 +64,18 @@ async def test_ranges_are_joined_read_once_and_sealed_before_the_deployment(git:
     assert await outcome(git, await git.release("1.2.0")) == "Succeeded"
 
     assert await git.message("payments-1.2.0-integration") == (
-        f"2 commits in 2 pull requests since {running[:12]}, all reviewed; static-analysis Passed by jo; "
+        f"3 commits in 2 pull requests since {running[:12]}, all reviewed; static-analysis Passed by jo; "
         "unit-tests Passed by jo"
     )
     own = (await git.world.status("Release", "payments-1.2.0"))["source"]
-    assert [merge["commits"] for each in own["ranges"] for merge in each["merges"]] == [commits[:1]]
+    stored = [commit for each in own["ranges"] for merge in each["merges"] for commit in merge["commits"]]
+    assert stored == git.repository.with_own(commits[0])
     assert {"dana", "dave", "dana <dana@bank.example>"} <= set(own["authors"])
     *earlier, applied = git.world.records(AuditAction.SOURCE_READ, AuditAction.APPLIED)
     assert applied.spec.action is AuditAction.APPLIED
     sealed = {each.spec.facts.get("digest"): each.spec.facts.get("reading") for each in earlier}
     first, *others = (SourceReading.model_validate(sealed[digest]) for digest in recorded(git).readings)
-    assert list(History(first, others).chain(running).commits) == commits
+    assert list(History(first, others).chain(running).commits) == git.repository.with_own(*commits)
 
 
 async def test_the_claim_of_the_pipeline_is_not_enough(git: GitWorld) -> None:
@@ -125,7 +126,7 @@ async def test_a_force_push_is_a_gap_until_somebody_else_waives_it(git: GitWorld
     assert await state(git, promotion) == "HistoryDiverged"
     await git.waive(release, running)
     assert await state(git, promotion) == "Succeeded"
-    assert (recorded(git).gap, recorded(git).gap_waived_by, recorded(git).commits) == ("Diverged", "walter", 1)
+    assert (recorded(git).gap, recorded(git).gap_waived_by, recorded(git).commits) == ("Diverged", "walter", 2)
 
 
 # Waivers
@@ -162,7 +163,7 @@ async def test_a_waiver_covers_no_earlier_commits_in_another_environment(git: Gi
     assert await outcome(git, release) == "Succeeded"
 
     assert await outcome(git, release, "uat") == "ReviewMissing"
-    message = await git.message(f"{release}-uat")
+    message = (await git.message(f"{release}-uat")).partition("can waive it")[0]
     assert (earlier[:12] in message, later[:12] in message) == (True, False)
 
 
@@ -205,7 +206,7 @@ async def test_a_new_rule_begins_at_what_runs_and_skips_releases_that_were_never
     await git.release("1.1.0", git.repository.change(), source={"branch": "feature"})
     git.repository.change()
     assert await outcome(git, await git.release("1.2.0")) == "Succeeded"
-    assert (recorded(git).since, recorded(git).commits) == (running, 2)
+    assert (recorded(git).since, recorded(git).commits) == (running, 4)
     assert "source" not in await fake.status("Release", "payments-1.1.0")
 
 
@@ -265,7 +266,7 @@ async def test_a_hotfix_and_the_release_after_it(git: GitWorld, fate_of_base: st
     later = git.repository.change()
     hotfix = {"type": "Hotfix", "basedOn": {"name": "payments-1.0.0"}, "source": {"branch": "hotfix"}}
     assert await outcome(git, await git.release("1.0.1", git.repository.change(base="hotfix"), **hotfix)) == "Succeeded"
-    assert (recorded(git).since, recorded(git).commits) == (base, 1)
+    assert (recorded(git).since, recorded(git).commits) == (base, 2)
     if fate_of_base != "kept":
         git.world.cluster.delete("Release", "payments", "payments-1.0.0")
     if fate_of_base == "created again":
@@ -277,8 +278,9 @@ async def test_a_hotfix_and_the_release_after_it(git: GitWorld, fate_of_base: st
         await outcome(git, await git.release("1.1.0", git.repository.change(), includes=["payments-1.0.1"]))
         == "Succeeded"
     )
-    assert (recorded(git).running, recorded(git).since) == (git.repository.branches["hotfix"], base)
-    assert (recorded(git).commits, recorded(git).gap) == (2, None)
+    fix = git.repository.with_own(git.repository.branches["hotfix"])
+    assert (recorded(git).since, recorded(git).base, list(recorded(git).dropped)) == (fix[0], base, fix)
+    assert (recorded(git).commits, recorded(git).gap) == (4, None)
 
 
 async def test_a_hotfix_that_never_ran_does_not_hide_a_force_push(git: GitWorld) -> None:
@@ -496,7 +498,7 @@ async def test_the_server_confirms_a_branch_that_a_pattern_admits(git: GitWorld)
     assert "NotOnBranch" in await outcome(git, await git.release("1.0.2", git.repository.change(), source=source))
     # The next build of main lacks the fix, which is no force push.
     assert await outcome(git, await git.release("1.1.0")) == "Succeeded"
-    assert recorded(git).since == base
+    assert (recorded(git).base, recorded(git).dropped[0]) == (base, git.repository.branches["release/1.0"])
 
 
 @pytest.mark.parametrize(

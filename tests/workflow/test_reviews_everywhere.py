@@ -86,7 +86,8 @@ async def test_a_hotfix_replaces_a_later_release_in_a_lower_tier(fake: FakeWorld
     hotfix = {"type": "Hotfix", "basedOn": {"name": first}, "source": {"branch": "hotfix"}}
     fix = await git.release("1.0.1", git.repository.change(base="hotfix"), **hotfix)
     await outcome(git, fix, "uat")
-    assert f"1 commit in 1 pull request since {base[:12]}, all reviewed" in await git.message(f"{fix}-uat")
+    dropped = " ".join(commit[:12] for commit in git.repository.added(base))
+    assert f"it drops commits {dropped}; 2 commits in 1 pull request since" in await git.message(f"{fix}-uat")
 
 
 @pytest.mark.parametrize("merges_back", [False, True])

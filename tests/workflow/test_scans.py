@@ -36,10 +36,10 @@ async def scan(world, findings=None, *, by="ci", release=RELEASE, days=0, **give
     await world.advance(seconds=1)
 
 
-async def waive(world, *names, by="tess", release=RELEASE, days=30):
+async def waive(world, *names, by="tess", release=RELEASE, days=30, **given):
     until = (world.clock.now() + timedelta(days=days)).isoformat()
     waiver = {"role": "security", "reason": "not reachable", "findings": list(names), "until": until}
-    await world.attest(release, "image-scan", "NotApplicable", by, **waiver)
+    await world.attest(release, "image-scan", "NotApplicable", by, **waiver, **given)
     await world.advance(seconds=1)
 
 
@@ -238,6 +238,20 @@ async def test_a_config_release_has_the_scans_and_waivers_of_its_base_but_a_new_
     based = {"type": "Config", "basedOn": {"name": RELEASE}, "name": "config"}
     assert await reason(world, await waiting(world, "1.0.0+cfg.1", "cfg", **based)) == "Passed"
     assert await reason(world, await waiting(world, "1.1.0", "next")) == "FindingsNotWaived"
+
+
+async def test_a_waiver_for_all_releases_covers_a_new_version_until_it_ends_or_is_withdrawn(world):
+    await scan(world, HIGH)
+    await waive(world, "CVE-1", days=1, allReleases=True)
+    later = await waiting(world, "1.1.0", "next")
+    assert await reason(world, later) == "Passed"
+    await world.advance(days=1)
+    assert "tess waived it only until" in (await evidence(world, later))["message"]
+    for person, release in (("tess", RELEASE), ("theo", "payments-1.1.0")):
+        await waive(world, "CVE-1", by=person, allReleases=True)
+        assert await reason(world, later) == "Passed"
+        await withdraw(world, "CVE-1", by=person, release=release)
+        assert await reason(world, later) == "FindingsNotWaived"
 
 
 async def test_a_rollback_needs_no_scan_and_its_record_says_what_was_known(world):

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:7678e4061c76d91229126c1792bc0f9b3315d77983225c332ef78c870ad6965a '
+      'sha256:46e41b2b867cd49fb5bb16bf95b11295e0b62b382e4b33b2e784315e12c694dd '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

@@ -4,8 +4,8 @@ import asyncio
 import json
 import re
 from collections import defaultdict
-from collections.abc import AsyncIterator, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager, suppress
 from http import HTTPStatus
 from typing import Any, Final
 
@@ -162,20 +162,28 @@ class _Search:
         self._layers_read = 0
         self._bytes_read = 0
         self._limit = ""
+        self._errors: list[PortError] = []
 
     async def run(self) -> SignedDocuments:
         """Looks in all layouts: a pipeline may sign in one and attest in another."""
         for suffix in ("sig", "att"):
-            if answer := await self._repository.get(f"manifests/{self._tag}.{suffix}"):
-                await self._read_manifest(answer.body, is_referrer=False)
+            with self._place():
+                if answer := await self._repository.get(f"manifests/{self._tag}.{suffix}"):
+                    await self._read_manifest(answer.body, is_referrer=False)
         referrers = await self._referrers()
         if len(referrers) > MAX_REFERRERS:
             self._limit = f"more than {MAX_REFERRERS} referrers that may be signatures"
-        for referrer in referrers[:MAX_REFERRERS]:
-            if content := await self._repository.content("manifests", referrer):
-                await self._read_manifest(content, is_referrer=True)
-        for layer in self._older_layers:
-            await self._read_layer(layer)
+        with self._place():
+            for referrer in referrers[:MAX_REFERRERS]:
+                if content := await self._repository.content("manifests", referrer):
+                    await self._read_manifest(content, is_referrer=True)
+        with self._place():
+            for layer in self._older_layers:
+                await self._read_layer(layer)
+        if self._errors and not self._documents:
+            raise self._errors[0]
+        if self._errors:
+            return SignedDocuments(tuple(self._documents), f"not everything was read, because {self._errors[0]}")
         if not self._documents and not self._limit:
             # Registries also say "not found" to hide a repository from a wrong login.
             await self._repository.artifact(self._digest)
@@ -183,9 +191,28 @@ class _Search:
         incomplete = f"{artifact} has {self._limit}, so not everything was read: delete what is not needed"
         return SignedDocuments(tuple(self._documents), incomplete if self._limit else "")
 
+    @contextmanager
+    def _place(self) -> Iterator[None]:
+        """Some registries refuse one of the places, which must not discard what the others have."""
+        try:
+            yield
+        except PortError as error:
+            self._errors.append(error)
+
     async def _referrers(self) -> list[str]:
         """The digests of the referrers that may be signatures."""
         referrers: list[Mapping[str, Any]] = []
+        with self._place():
+            await self._list_referrers(referrers)
+        # Also if the API answers: the tag may be older than the API, or come from another registry.
+        with self._place():
+            if index := await self._repository.get(f"manifests/{self._tag}"):
+                referrers += self._candidates(index)
+        referrers.sort(key=lambda each: str(_annotations(each).get(_CREATED, "")), reverse=True)
+        return list(dict.fromkeys(each["digest"] for each in sorted(referrers, key=_claims_other_type)))
+
+    async def _list_referrers(self, referrers: list[Mapping[str, Any]]) -> None:
+        """Add those that the API lists, page by page."""
         try:
             page = await self._repository.get(f"referrers/{self._digest}", absent=_NO_REFERRERS_API)
         except PageError as error:
@@ -202,11 +229,6 @@ class _Search:
             page = await self._repository.get(f"referrers/{self._digest}?{query[1]}", absent=()) if query else None
         if page is not None:
             self._limit = f"more than {MAX_PAGES} pages of referrers"
-        # Also if the API answers: the tag may be older than the API, or come from another registry.
-        if index := await self._repository.get(f"manifests/{self._tag}"):
-            referrers += self._candidates(index)
-        referrers.sort(key=lambda each: str(_annotations(each).get(_CREATED, "")), reverse=True)
-        return list(dict.fromkeys(each["digest"] for each in sorted(referrers, key=_claims_other_type)))
 
     def _candidates(self, index: Answer) -> list[Mapping[str, Any]]:
         if len(index.body) > MAX_MANIFEST_BYTES:

@@ -338,6 +338,7 @@ LISTS = (
         replaces_failure=_EVIDENCE_NEEDS_REASON,
         command=f"'attest ' + variables.name + {_option('type', 'type')} + {_option('result', 'result')} + "
         f"{_option('role', 'role')} + {_option('since', 'since')} + "
+        "(has(variables.entry.commits) ? ' --commits COMMITS' : '') + "
         "(has(variables.entry.reason) ? ' --reason WHY' : '')",
         involved="[string(oldObject.?spec.?source.?startedBy.orValue(''))] + "
         "oldObject.?spec.?source.?authors.orValue([]) + variables.was.?source.?authors.orValue([])",

@@ -6,7 +6,7 @@ from lockflight.api.common import ObjectName, Schema
 
 
 class ReviewCounts(Schema):
-    """The commits since what runs, along first parents."""
+    """The commits that the release adds to what runs."""
 
     commits: int = Field(description="Number of commits that the Git server has confirmed.")
     pull_requests: int = Field(description="Number of pull requests that brought them.")

@@ -5,7 +5,7 @@ from typing import Annotated, Final, Literal
 from pydantic import Field
 
 from lockflight.api.common import Cel, Digest, Groups, Label, ObjectName, Schema, Text, Time, rules
-from lockflight.api.reviews import CommitId
+from lockflight.api.reviews import MAX_WAIVED_COMMITS, CommitId
 from lockflight.api.scans import IMAGE_SCAN, WaivedFindings
 
 PULL_REQUEST: Final = "pull-request"
@@ -29,6 +29,10 @@ _ONLY_REVIEWED = Cel(
     "reviewers and authors are only allowed with type pull-request: remove them",
     "type",
 )
+
+_COMMITS = Annotated[
+    tuple[Annotated[str, Field(pattern=r"^[0-9a-f]{12,64}$", max_length=64)], ...], Field(max_length=MAX_WAIVED_COMMITS)
+]
 
 
 class Evidence(Schema):
@@ -85,6 +89,9 @@ class EvidenceWord(Schema):
     since: CommitId | None = Field(
         None, description="For a waiver of pull-request under entry.reviews: it covers the commits after this one."
     )
+    commits: _COMMITS | None = Field(
+        None, description="With since: it covers only these commits, and those that their pull requests have brought."
+    )
     attestation: Annotated[str, Field(min_length=2, max_length=MOST_SIGNED)] | None = Field(
         None,
         description="The signed result: an in-toto test-result statement in a DSSE envelope or a Sigstore bundle, "
@@ -103,3 +110,6 @@ class EvidenceWord(Schema):
         None, description="For image-scan: the vulnerabilities that are waived, or whose waiver is withdrawn."
     )
     until: Time | None = Field(None, description="When the waiver of these findings ends, in at most 90 days.")
+    all_releases: bool | None = Field(
+        None, description="true: the waiver of these findings covers every release of the application until it ends."
+    )

@@ -14,6 +14,10 @@ MAX_MERGES: Final = 100
 MAX_JOINS: Final = 32
 MAX_REFS: Final = 64
 MAX_SOURCE_AUTHORS: Final = 1024
+MAX_BASES: Final = 256
+MAX_DROPPED: Final = 100
+MAX_WAIVED_COMMITS: Final = 64
+DEFAULT_REVIEW_BRANCHES: Final = ("develop",)
 MAX_PEOPLE: Final = 512
 """Of one kind, for one commit or pull request."""
 
@@ -45,7 +49,18 @@ class Reviews(Schema):
     exempt: Annotated[tuple[_Name, ...], Field(max_length=16, json_schema_extra=SET)] | None = Field(
         None,
         description="Accounts on the Git server, such as renovate[bot]. A pull request that only they have opened and "
-        "pushed to needs no approval.",
+        "pushed to needs no approval, if its commits name no other author.",
+    )
+    branches: Annotated[tuple[_Name, ...], Field(max_length=16, json_schema_extra=SET)] | None = Field(
+        None,
+        description="Branches where reviews count, besides entry.branches and entry.fixBranches. A * stands for any "
+        "text. Default: develop.",
+    )
+    accept_suggestions: bool | None = Field(
+        None, description="true: a reviewer whom only a trailer Co-authored-by names can approve the pull request."
+    )
+    version_files: Annotated[tuple[_Name, ...], Field(max_length=16, json_schema_extra=SET)] | None = Field(
+        None, description="Paths of the files that exempt accounts can change without a pull request."
     )
     starting_commits: (
         Annotated[tuple[StartingCommit, ...], Field(max_length=256, json_schema_extra=keyed("application"))] | None
@@ -61,6 +76,8 @@ class SourceRequest(Schema):
     since: Annotated[tuple[CommitId, ...], Field(max_length=MAX_JOINS)] = Field(
         (), description="Commits that run in these environments, or starting commits."
     )
+    branches: _Names = Field((), description="Branches where reviews count in these environments.")
+    exempt: _Names = Field((), description="Accounts that are exempt in these environments.")
 
 
 class CodeReview(Schema):
@@ -71,6 +88,9 @@ class CodeReview(Schema):
     at: Time = Field(description="When, on the server's clock.")
     lacks_write_access: bool | None = Field(None, description="true: the account cannot write to the repository.")
     for_other_head: bool | None = Field(None, description="true: it was given for another commit than the merged one.")
+    same_changes: bool | None = Field(
+        None, description="true: despite later pushes, exactly the changes that it approved were merged."
+    )
 
 
 class MergedPullRequest(Schema):
@@ -88,20 +108,36 @@ class MergedPullRequest(Schema):
     pushers: _Names | None = Field(None, description="Accounts that pushed to it. Absent if not all are known.")
     pushed_at: Time | None = Field(None, description="Its last push or change of branch. Absent if it is not known.")
     reviews: Annotated[tuple[CodeReview, ...], Field(max_length=MAX_PEOPLE)] = ()
+    source: _Name | None = Field(None, description="Branch from which it was merged, unless that is in a fork.")
+    co_authors: _Names | None = Field(None, description="Those of the authors whom only trailers name.")
 
 
 class Merge(Schema):
-    """What one pull request or one direct push has added to the branch."""
+    """What one pull request or one direct push has added to a branch."""
 
     commits: Annotated[tuple[CommitId, ...], Field(min_length=1, max_length=10_000)] = Field(
-        description="First parents, newest first: the merge commit, the squashed commit, or all rebased ones."
+        description="Consecutive first parents, newest first. With pullRequest: the merge commit, the squashed commit, "
+        "or all rebased ones."
     )
     authors: _Names = Field((), description="Authors and co-authors of these commits that pullRequest does not name.")
     pull_request: MergedPullRequest | None = None
+    parents: Annotated[tuple[CommitId, ...], Field(max_length=MAX_BASES)] | None = Field(
+        None, description="Parents of the oldest commit. Absent in readings that have only first parents."
+    )
+    onto: CommitId | None = Field(
+        None, description="For a fast-forward whose other commits are listed apart: where the branch was before."
+    )
+    clean: bool | None = Field(None, description="true: it merges its two parents, and has no changes of its own.")
+    branches: _Refs | None = Field(
+        None, description="Branches where reviews count that got it without a pull request into one of them."
+    )
+    pusher: _Name | None = Field(None, description="For a commit that names only exempt authors: who pushed it.")
+    files: _Refs | None = Field(None, description="With pusher: the files that it changes.")
+    problem: _Text | None = Field(None, description="Why the server cannot tell how it was reviewed.")
 
 
 class CommitRange(Schema):
-    """Consecutive first parents. It never changes once written."""
+    """Some of the commits. It never changes once written."""
 
     merges: Annotated[tuple[Merge, ...], Field(min_length=1, max_length=MAX_MERGES)] = Field(
         description="Newest first."
@@ -113,7 +149,7 @@ class GapCause(StrEnum):
     """Why commits do not join what runs."""
 
     DIVERGED = "Diverged"
-    """What runs is not in the history of the release, as after a force push."""
+    """The release lacks what runs, and branching does not explain that, as after a force push."""
     TOO_LONG = "TooLong"
     NO_START = "NoStart"
     """Nothing runs that names its commit, and there is no starting commit."""
@@ -121,7 +157,7 @@ class GapCause(StrEnum):
 
 
 class Join(Schema):
-    """How the revision relates to one of the commits in sourceRequest.since. It never changes once written."""
+    """How the revision relates to one of the commits in sourceRequest.since. The last one about it counts."""
 
     since: CommitId = Field(description="The commit that runs, or the starting commit.")
     base: CommitId = Field(
@@ -129,7 +165,15 @@ class Join(Schema):
         "branch, or if there is a gap."
     )
     gap: Literal["Diverged", "TooLong"] | None = Field(
-        None, description="Diverged: since is not in the history of the revision. TooLong: not all commits were read."
+        None,
+        description="Diverged: the revision lacks since, and branching does not explain that. TooLong: not all commits "
+        "were read.",
+    )
+    bases: Annotated[tuple[CommitId, ...], Field(max_length=MAX_BASES)] | None = Field(
+        None, description="All commits of since at which those of the revision end. Absent with only first parents."
+    )
+    dropped: Annotated[tuple[CommitId, ...], Field(max_length=MAX_DROPPED)] | None = Field(
+        None, description=f"The newest {MAX_DROPPED} commits of since that the revision lacks."
     )
 
 
@@ -199,6 +243,7 @@ class ReviewedRange(Schema):
     exceptions: tuple[ReviewException, ...] = ()
     readings: tuple[str, ...] = ()
     """Only in audit records: the digests of the readings that were joined."""
+    dropped: tuple[CommitId, ...] | None = None
 
     @property
     def unreviewed(self) -> tuple[ReviewException, ...]:

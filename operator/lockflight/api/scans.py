@@ -116,6 +116,7 @@ class Waiver(Schema):
     by: ObjectName = Field(description="Who waived them.")
     role: Label = Field(description="In which role.")
     reason: Text = Field(description="Why.")
+    release: ObjectName | None = Field(None, description="If it covers the whole application: the release that has it.")
 
 
 class ScanReliance(Schema):

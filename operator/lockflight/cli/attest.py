@@ -39,6 +39,7 @@ class EvidenceOptions:
     attestation: Path | None = None
     ignored_reports: Sequence[str] = ()
     since: str | None = None
+    commits: str | None = None
 
 
 def on_release(app: App, name: str, options: EvidenceOptions, timeout: timedelta) -> None:
@@ -95,6 +96,7 @@ def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[
         "reviewers": options.reviewers or None,
         "authors": options.authors or None,
         "since": options.since.strip().lower() if options.since else None,
+        "commits": None if options.commits is None else _commits_given(options.commits),
         "attestation": (signed.text or None) if signed else None,
     }
     try:
@@ -104,6 +106,10 @@ def entry(options: EvidenceOptions, signed: Attestation | None = None) -> tuple[
     dumped = evidence.dump()
     dumped.pop("groups")
     return dumped, read.remark if read else None
+
+
+def _commits_given(text: str) -> tuple[str, ...]:
+    return () if text == "none" else tuple(each.strip().lower() for each in text.split(","))
 
 
 def _stated(options: EvidenceOptions, signed: Attestation | None) -> tuple[str, str]:
@@ -136,6 +142,9 @@ def _check_options_fit(options: EvidenceOptions, kind: str, result: str) -> None
         raise click.UsageError(msg)
     if options.since is not None and not (is_waiver and kind == PULL_REQUEST):
         msg = f"--since is only for a waiver of --type {PULL_REQUEST}: omit it"
+        raise click.UsageError(msg)
+    if options.commits is not None and options.since is None:
+        msg = "--commits needs --since: copy both from the message of gate Evidence"
         raise click.UsageError(msg)
     if options.since is not None and not re.fullmatch(COMMIT_ID, options.since.strip().lower()):
         msg = "--since needs the full ID of a commit: copy it from the message of gate Evidence"
@@ -196,6 +205,7 @@ RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 @click.option("--scan", "scans", type=_FILE, multiple=True, help="JSON of Trivy or Grype about an image; repeat.")
 @click.option("--allow-empty-scan", is_flag=True, help="Accept a scan that shows no packages.")
 @click.option("--waive", "waived", multiple=True, metavar="ID", help="Waive this finding of a scan; repeat.")
+@click.option("--all-releases", is_flag=True, help="With --waive: for every release of the application, until it ends.")
 @click.option("--until", metavar="DATE", help="Last day of the waiver in UTC, or its duration, such as 30d.")
 @click.option(
     "--fail-on",
@@ -211,6 +221,9 @@ RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 @click.option("--reviewer", "reviewers", multiple=True, metavar="NAME", help="pull-request: a reviewer; repeat.")
 @click.option("--author", "authors", multiple=True, metavar="NAME", help="pull-request: an author; repeat.")
 @click.option("--since", metavar="COMMIT", help="Waiver of pull-request: it covers the commits after this one.")
+@click.option(
+    "--commits", metavar="COMMIT,...", help="With --since: only these commits and their pull requests, or none."
+)
 @click.option(
     "--timeout", type=DURATION, default="1m", show_default=True, help="How long to wait for the release's charts."
 )
@@ -241,6 +254,8 @@ def attest(
     waived: Sequence[str] = (),
     until: str | None = None,
     since: str | None = None,
+    commits: str | None = None,
+    all_releases: bool = False,
 ) -> None:
     """Attest evidence for a release or, with --step, report the result of an external step or verification.
 
@@ -253,23 +268,25 @@ def attest(
 
     A scan is bound to the digest of its image, and has the type image-scan.
     """
-    other = step or kind or junit or sarif or attestation or reviewers or authors or comment or ignored_reports or since
+    scope = since or commits
+    other = step or kind or junit or sarif or attestation or reviewers or authors or comment or ignored_reports or scope
     if scans or allow_empty_scan:
-        if not scans or other or waived or until or result or role or reason or fail_on != "error":
+        if not scans or other or waived or until or all_releases or result or role or reason or fail_on != "error":
             msg = "--scan FILE only takes --url and --allow-empty-scan: entry.scan of an environment decides what fails"
             raise click.UsageError(msg)
         read = attest_scans.read_scans(scans, app.now(), may_be_empty=allow_empty_scan)
         attest_scans.report_scans(app, _resolved(app, name, timeout), read, url, timeout)
         return
-    if waived or until:
+    if waived or until or all_releases:
         if not waived or other:
-            msg = "--waive ID only takes --until, --role, --reason, --url, and --result Withdrawn"
+            msg = "--waive ID only takes --until, --all-releases, --role, --reason, --url, and --result Withdrawn"
             raise click.UsageError(msg)
-        waiver = attest_scans.waiver(attest_scans.WaiverOptions(waived, until, result, role, reason, url), app.now())
+        stated = attest_scans.WaiverOptions(waived, until, result, role, reason, url, all_releases)
+        waiver = attest_scans.waiver(stated, app.now())
         attest_scans.send_waiver(app, _resolved(app, name, timeout), waiver)
         return
     if step is not None:
-        if result not in ("Passed", "Failed") or role is None or kind or junit or sarif or attestation or since:
+        if result not in ("Passed", "Failed") or role is None or kind or junit or sarif or attestation or scope:
             msg = "--step needs --role, and --result Passed or Failed"
             raise click.UsageError(msg)
         _step(app, name, step, role, result, comment)
@@ -280,7 +297,7 @@ def attest(
     options = EvidenceOptions(
         kind, junit, sarif, fail_on, result, role, reason, url, tuple(reviewers), tuple(authors), attestation
     )
-    on_release(app, name, replace(options, ignored_reports=ignored_reports, since=since), timeout)
+    on_release(app, name, replace(options, ignored_reports=ignored_reports, since=since, commits=commits), timeout)
 
 
 def _step(app: App, promotion: str, step: str, role: str, result: str, comment: str | None) -> None:

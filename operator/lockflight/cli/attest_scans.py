@@ -78,6 +78,7 @@ class WaiverOptions:
     role: str | None
     reason: str | None
     url: str | None
+    all_releases: bool = False
 
 
 def waiver(options: WaiverOptions, now: datetime) -> dict[str, Any]:
@@ -96,6 +97,7 @@ def waiver(options: WaiverOptions, now: datetime) -> dict[str, Any]:
         "result": options.result or "NotApplicable",
         "findings": sorted({name for each in options.findings for name in each.replace(",", " ").split()}),
         "until": _end(options.until, now) if options.until else None,
+        "allReleases": bool(is_waiver and options.all_releases) or None,
         "role": options.role,
         "reason": options.reason,
         "url": options.url,

@@ -10,25 +10,38 @@ import click
 from pydantic import ValidationError
 
 from lockflight.api.git_servers import GitServerEntry
-from lockflight.api.reviews import Merge, Reviews, ReviewState, SourceReading, SourceRequest, branch_ref, tag_ref
+from lockflight.api.reviews import (
+    DEFAULT_REVIEW_BRANCHES,
+    Merge,
+    Reviews,
+    ReviewState,
+    SourceReading,
+    SourceRequest,
+    branch_ref,
+    tag_ref,
+)
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Group
 from lockflight.cli.tickets import end_with_summary, login_in, show_finding
 from lockflight.insight.doctor.survey import Finding, Level
-from lockflight.policy.source.approval import judge_merge
-from lockflight.policy.source.chain import History
+from lockflight.policy.approvals.required import is_among
+from lockflight.policy.source.chain import History, authors_in
+from lockflight.policy.source.commits import JudgedCommit, judge_commits
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.git_refs import is_pattern
+from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.ports.errors import PortError
 
 _LOGIN_KEYS: Final = ("token", "appId", "privateKey", "ca.crt")
 _GAPS: Final = {
-    "Diverged": "is not in the history of the revision: a force push, or the wrong order of the two",
+    "Diverged": "is not in the history of the revision: a force push, or a branch that --branch lacks",
     "TooLong": "is too far back for one release",
 }
 
 
-def _commit_given(_context: click.Context, _option: click.Parameter, text: str) -> str:
+def _commit_given(_context: click.Context, _option: click.Parameter, text: str | None) -> str | None:
+    if text is None:
+        return None
     commit = text.strip().lower()
     if len(commit) not in (40, 64) or not set(commit) <= set("0123456789abcdef"):
         msg = "use the full ID of a commit, as `git rev-parse` prints it"
@@ -59,9 +72,14 @@ def source() -> None:
     help="Has one file for each key of the Secret: token, or appId and privateKey, and optionally ca.crt.",
 )
 @click.option("--api-url", metavar="URL", help="As apiUrl in gitServers. [default: where that kind has its API]")
-@click.option("--revision", required=True, callback=_commit_given, metavar="COMMIT", help="The commit of a release.")
+@click.option("--revision", callback=_commit_given, metavar="COMMIT", help="The commit of a release.")
+@click.option("--since", callback=_commit_given, metavar="COMMIT", help="The commit that runs before it.")
 @click.option(
-    "--since", required=True, callback=_commit_given, metavar="COMMIT", help="The commit that runs before it."
+    "--pull-request",
+    "number",
+    type=click.IntRange(1),
+    metavar="NUMBER",
+    help="Judge this open pull request as if it were merged now, in place of --revision and --since.",
 )
 @click.option(
     "--branch", "branches", multiple=True, help="As entry.branches; repeatable. [default: the default branch]"
@@ -69,6 +87,19 @@ def source() -> None:
 @click.option("--tag", help="A tag that has to point to the revision.")
 @click.option("--count", type=click.IntRange(1, 10), default=1, show_default=True, help="As entry.reviews.count.")
 @click.option("--exempt", multiple=True, metavar="ACCOUNT", help="As entry.reviews.exempt; repeatable.")
+@click.option(
+    "--review-branch",
+    "review_branches",
+    multiple=True,
+    default=DEFAULT_REVIEW_BRANCHES,
+    show_default=True,
+    metavar="BRANCH",
+    help="As entry.reviews.branches; repeatable.",
+)
+@click.option("--accept-suggestions", is_flag=True, help="As entry.reviews.acceptSuggestions.")
+@click.option(
+    "--version-file", "version_files", multiple=True, metavar="PATH", help="As entry.reviews.versionFiles; repeatable."
+)
 @command_options
 @pass_app
 def check(
@@ -78,34 +109,54 @@ def check(
     server_type: str,
     folder: Path,
     api_url: str | None,
-    revision: str,
-    since: str,
+    revision: str | None,
+    since: str | None,
     branches: Sequence[str],
     tag: str | None,
     count: int,
     exempt: Sequence[str],
+    number: int | None = None,
+    review_branches: Sequence[str] = DEFAULT_REVIEW_BRANCHES,
+    accept_suggestions: bool = False,
+    version_files: Sequence[str] = (),
 ) -> None:
-    """Read a range of commits as the connector does, and show which of them count as reviewed.
+    """Read a range of commits or an open pull request as the connector does, and show which of them count as reviewed.
 
     REPOSITORY is a URL. It only reads, and needs no cluster, so it does not know identities.aliases.
     """
+    from lockflight.connector.commit_reading import NOT_MERGED
+
+    is_range = bool(revision and since) and number is None
+    is_pull_request = number is not None and not (revision or since or tag)
+    if not (is_range or is_pull_request):
+        msg = "give either --revision and --since, or --pull-request"
+        raise click.UsageError(msg)
     name = repository_name(repository)
     if name is None:
         msg = "REPOSITORY has to be a URL such as https://github.com/bank/payments"
         raise click.UsageError(msg)
     entry = _entry(repository, name, server_type, api_url)
     named = [each for each in branches if not is_pattern(each)]
-    if branches and not named:
+    if branches and not named and number is None:
         msg = "a Git server cannot be asked about a pattern: add --branch with the name of the revision's branch"
         raise click.UsageError(msg)
     try:
         refs = (*map(branch_ref, named), *([tag_ref(tag)] if tag else ()))
-        request = SourceRequest(repository=name, revision=revision, refs=refs, since=(since,))
-        rule = Reviews(count=count, exempt=tuple(exempt))
+        request = SourceRequest(
+            repository=name,
+            revision=revision or NOT_MERGED,
+            refs=refs,
+            since=(since,) if since else (),
+            branches=(*branches, *review_branches),
+            exempt=tuple(exempt),
+        )
+        rule = Reviews(
+            count=count, exempt=tuple(exempt), accept_suggestions=accept_suggestions, version_files=tuple(version_files)
+        )
     except ValidationError as error:
         msg = f"a name is empty or too long, or there are too many: {error.errors()[0]['msg']}"
         raise click.UsageError(msg) from error
-    findings = asyncio.run(_try(entry, login_in(folder, _LOGIN_KEYS), request, rule, branches))
+    findings = asyncio.run(_try(entry, login_in(folder, _LOGIN_KEYS), request, rule, number))
     for finding in findings:
         show_finding(app, finding)
     end_with_summary(app, findings)
@@ -123,10 +174,11 @@ def _entry(address: str, name: str, server_type: str, api_url: str | None) -> Gi
 
 
 async def _try(
-    entry: GitServerEntry, secret: Mapping[str, bytes], request: SourceRequest, rule: Reviews, branches: Sequence[str]
+    entry: GitServerEntry, secret: Mapping[str, bytes], request: SourceRequest, rule: Reviews, number: int | None
 ) -> list[Finding]:
     from lockflight.adapters.clock import SystemClock
     from lockflight.adapters.git_servers import open_server
+    from lockflight.connector.commit_reading import read_open
     from lockflight.connector.source_reading import read_source
 
     try:
@@ -137,13 +189,18 @@ async def _try(
     try:
         repository = await server.repository(request.repository.partition("/")[2])
         findings.append(Finding("repository", Level.OK, f"{repository.path} has the ID {repository.id}"))
-        if not branches:
-            branches = [repository.default_branch]
-            request = request.with_fields(refs=(branch_ref(branches[0]), *request.refs))
+        if not any(ref.startswith(branch_ref("")) for ref in request.refs):
+            default = repository.default_branch
+            request = request.with_fields(
+                refs=(branch_ref(default), *request.refs), branches=(default, *request.branches)
+            )
+        if number is not None:
+            findings += _reviews(await read_open(server, repository, request, number), rule, request.branches)
+            return findings
         # The reading takes an unknown commit for one that a force push has removed. Here, it is rather a typo.
         for commit in (request.revision, *request.since):
-            await server.first_parents(repository, commit, commit)
-        findings += _judged(request, await read_source(server, request), rule, branches)
+            await server.between(repository, commit, commit)
+        findings += _judged(request, await read_source(server, request), rule)
     except PortError as error:
         findings.append(Finding("reading" if findings else "repository", Level.PROBLEM, str(error)))
     finally:
@@ -151,36 +208,62 @@ async def _try(
     return findings
 
 
-def _judged(
-    request: SourceRequest, reading: SourceReading, rule: Reviews, branches: Sequence[str]
-) -> Iterator[Finding]:
+def _judged(request: SourceRequest, reading: SourceReading, rule: Reviews) -> Iterator[Finding]:
     revision, since = request.revision[:12], request.since[0]
     for tag in (ref.removeprefix(tag_ref("")) for ref in request.refs if ref.startswith(tag_ref(""))):
         if tag_ref(tag) in reading.refs:
             yield Finding("tag", Level.OK, f"{tag} points to {revision}")
         else:
             yield Finding("tag", Level.PROBLEM, f"{tag} does not exist, or does not point to {revision}")
+    branches = [ref.removeprefix(branch_ref("")) for ref in request.refs if ref.startswith(branch_ref(""))]
     containing = [branch for branch in branches if branch_ref(branch) in reading.refs]
     if not containing:
-        asked = " or ".join(each for each in branches if not is_pattern(each))
-        yield Finding("branch", Level.PROBLEM, f"{revision} is not in {asked}", "merge it, or use --branch")
+        yield Finding(
+            "branch", Level.PROBLEM, f"{revision} is not in {' or '.join(branches)}", "merge it, or use --branch"
+        )
         return
     yield Finding("branch", Level.OK, f"{revision} is in {' and '.join(containing)}")
     chain = History(reading).chain(since)
     if chain.gap is not None:
         yield Finding("history", Level.PROBLEM, f"{since[:12]} {_GAPS.get(chain.gap, 'was not reached')}")
+    elif chain.dropped and not chain.merges:
+        yield Finding("history", Level.PROBLEM, f"{revision} precedes {since[:12]}: the wrong order of the two")
     elif not any(merge.pull_request for merge in chain.merges):
         yield Finding("history", Level.WARNING, "no pull request was found, so none was read", "use an earlier --since")
     else:
         yield Finding("history", Level.OK, f"{len(chain.commits)} commit(s) since {since[:12]}")
-    verdicts = (_verdict(merge, rule, branches) for merge in chain.merges)
-    yield from sorted(verdicts, key=lambda finding: finding.level is Level.OK)
-    if reading.authors:
-        yield Finding("authors", Level.OK, f"barred from deciding: {', '.join(reading.authors)}")
+    if chain.dropped:
+        yield Finding("history", Level.WARNING, f"it drops {', '.join(commit[:12] for commit in chain.dropped)}")
+    yield from _reviews(chain.merges, rule, request.branches)
 
 
-def _verdict(merge: Merge, rule: Reviews, branches: Sequence[str]) -> Finding:
-    verdict, pull = judge_merge(merge, rule, branches), merge.pull_request
-    name = merge.commits[0][:12] + (f" (pull request {pull.number})" if pull else "")
-    text = verdict.problem or f"was approved by {', '.join(review.by for review in verdict.reviewers)}"
+def _reviews(merges: Sequence[Merge], rule: Reviews, branches: Sequence[str]) -> Iterator[Finding]:
+    """One finding for each pull request, and for each commit without one."""
+    judged = judge_commits(merges, rule, branches)
+    deciding = {each.through.commits[0]: each for each in judged.values() if each.through is each.merge}
+    yield from sorted(map(_verdict, deciding.values()), key=lambda finding: finding.level is Level.OK)
+    authors = dict.fromkeys(authors_in(merges))
+    if authors:
+        yield Finding("authors", Level.OK, f"barred from deciding: {', '.join(authors)}")
+    pulls = [merge.pull_request for merge in merges if merge.pull_request]
+    accounts = {
+        name for pull in pulls for name in (pull.opener, *(pull.pushers or ()), *(each.by for each in pull.reviews))
+    }
+    addresses = [name for name in authors if "@" in name and " <" not in name]
+    if unknown := [address for address in addresses if not is_among(address, accounts, BUILT_IN)]:
+        yield Finding(
+            "authors",
+            Level.WARNING,
+            f"no account is known for {', '.join(unknown)}, so the authors could approve their own commits",
+            "add each address to its account, or to the chart value identities.aliases",
+        )
+
+
+def _verdict(judged: JudgedCommit) -> Finding:
+    commit, verdict, pull = judged.merge.commits[0], judged.verdict, judged.merge.pull_request
+    name = commit[:12] + (f" (pull request {pull.number})" if pull else "")
+    if pull and not commit.strip("0"):
+        name = f"pull request {pull.number}"
+    approved = f"was approved by {', '.join(review.by for review in verdict.reviewers)}"
+    text = verdict.problem or (approved if verdict.reviewers else "only merges other commits")
     return Finding("review", Level.PROBLEM if verdict.state is ReviewState.UNREVIEWED else Level.OK, f"{name} {text}")

@@ -1,36 +1,38 @@
 """Reads the source of one release on its Git server. It stores facts, and leaves judging them to the gates."""
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Final, Literal, TypeVar
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from functools import partial
+from typing import Final, TypeVar
 
 from lockflight.api.reviews import (
+    MAX_BASES,
+    MAX_DROPPED,
     MAX_JOINS,
     MAX_MERGES,
-    MAX_PEOPLE,
     MAX_RANGES,
     MAX_SOURCE_AUTHORS,
-    CodeReview,
     CommitRange,
     GapCause,
     Join,
     Merge,
-    MergedPullRequest,
     SourceReading,
     SourceRequest,
     branch_ref,
     tag_ref,
 )
-from lockflight.policy.source.chain import History, missing_authors
+from lockflight.connector.branching import branches_of, is_branching
+from lockflight.connector.commit_reading import CommitReader, Questions, names_of
+from lockflight.policy.source.chain import History, missing_authors, of_same_repository
+from lockflight.policy.source.graph import first_parent_line, walk
 from lockflight.ports.errors import GoneError, PortError, RefusedError
-from lockflight.ports.git_servers import Author, Commit, GitServer, PullRequest, Repository, TooLongError
+from lockflight.ports.git_servers import Commit, GitServer, TooLongError
 
-MAX_NEW_COMMITS: Final = 2000
+MAX_NEW_COMMITS: Final = 5000
 """That one release adds to the readings of its application."""
-MAX_BYTES: Final = 600_000
-"""Of the commits in one reading, as JSON: about 1,200 pull requests. etcd stores at most 1.5 MiB per object."""
-_MAX_NAME: Final = 150
+MAX_BYTES: Final = 850_000
+"""Of the commits in one reading, as JSON: about 1,000 pull requests. etcd stores at most 1.5 MiB per object."""
 _MAX_EARLIER_COMMITS: Final = 5
-"""How many commits are tried as the place where a history has diverged."""
+"""How many commits are tried in place of one that the server has lost."""
 
 T = TypeVar("T")
 Save = Callable[[SourceReading], Awaitable[None]]
@@ -42,38 +44,40 @@ async def read_source(
     reading: SourceReading | None = None,
     others: Sequence[SourceReading] = (),
     save: Save | None = None,
+    *,
+    gives_up: bool = False,
 ) -> SourceReading:
     """``reading`` with what the request still lacks. Raises PortError.
 
     Commits are not read again if one of the ``others``, the readings of the same application, has them. ``save`` gets
-    the progress, also before an error.
+    the progress, also before an error. With ``gives_up``, what the server keeps failing to tell is stored as unknown.
     """
     repository = await server.repository(request.repository.partition("/")[2])
     reading = reading or SourceReading(repository=request.repository, revision=request.revision)
     if reading.repository_id not in (None, repository.id):
         msg = f"{request.repository} was replaced by another repository since it was first read: create a new version"
         raise RefusedError(msg)
-    reader = _Reader(server, repository, reading.with_fields(repository_id=repository.id), others, save)
+    reading = reading.with_fields(repository_id=repository.id)
+    if not request.branches:
+        own = (ref.removeprefix(branch_ref("")) for ref in request.refs if ref.startswith(branch_ref("")))
+        request = request.with_fields(branches=tuple(own))
+    reader = _Reader(Questions(server, repository, request, gives_up=gives_up), reading, others, save)
     await reader.confirm(request.refs)
     # Before a merge, commits have no pull request yet, and that must not be stored.
-    if any(ref.startswith(branch_ref("")) for ref in reader.reading.refs):
+    if branches_of(reader.reading):
         for since in request.since:
             if reader.history.chain(since).gap is GapCause.UNREAD:
-                await reader.join(since, request.since)
+                await reader.join(since)
     return reader.reading.with_fields(problem=None)
 
 
 class _Reader:
     def __init__(
-        self,
-        server: GitServer,
-        repository: Repository,
-        reading: SourceReading,
-        others: Sequence[SourceReading],
-        save: Save | None,
+        self, questions: Questions, reading: SourceReading, others: Sequence[SourceReading], save: Save | None
     ) -> None:
         self.reading = reading
-        self._server, self._repository, self._others, self._save = server, repository, others, save
+        self._questions, self._others, self._save = questions, of_same_repository(reading, others), save
+        self._server, self._repository = questions.server, questions.repository
 
     @property
     def history(self) -> History:
@@ -96,116 +100,102 @@ class _Reader:
         except GoneError:
             return False
 
-    async def join(self, since: str, asked: Sequence[str]) -> None:
+    async def join(self, since: str) -> None:
         """Read the commits that the revision adds to ``since``, and name their authors."""
-        join = next((each for each in self.reading.joins if each.since == since), None)
-        if join is not None:
-            # A release that had some of them was deleted.
-            await self._read_again(join)
-            return
-        if len(self.reading.joins) == MAX_JOINS:
-            msg = f"the release was compared with {MAX_JOINS} commits already: create a new version"
-            raise RefusedError(msg)
-        base = self.reading.revision
-        gap: Literal["Diverged", "TooLong"] | None = None
-        commits: Sequence[Commit] | None = None
+        earlier = self.history.join(since)
+        if earlier is None and len(self.reading.joins) == MAX_JOINS:
+            raise _too_many_joins()
+        commits: Mapping[str, Commit] = {}
+        join = Join(since=since, base=self.reading.revision, bases=())
         try:
-            commits = await self._commits_after(since)
-            if commits is None:
-                # Whoever waives the gap should see these commits, and their authors must not.
-                gap, commits = "Diverged", await self._commits_after_earlier(asked)
-            await self._read(commits)
-            base = commits[-1].parents[0] if commits else base
-            merges = self.history.merges_after(base) or ()
+            commits, join = await self._questions.ask(partial(self._compare, since))
+            await self._read(commits, join)
+            merges = History(self._with(join), self._others).merges_after(since) or ()
         except TooLongError:
-            gap, merges = gap or "TooLong", self._merges_in_hand(commits or ())
-        join = Join(since=since, base=base, gap=gap)
-        await self._update(joins=(*self.reading.joins, join), authors=self._with_authors(merges))
+            join = Join(since=since, base=self.reading.revision, gap=join.gap or "TooLong", bases=())
+            merges = self._merges_in_hand(commits)
+        await self._update(joins=self._with(join).joins, authors=self._with_authors(merges))
 
-    def _merges_in_hand(self, commits: Sequence[Commit]) -> tuple[Merge, ...]:
+    def _with(self, join: Join) -> SourceReading:
+        """The reading has the join already if only a deleted release had some of its commits."""
+        if self.history.join(join.since) == join:
+            return self.reading
+        if len(self.reading.joins) == MAX_JOINS:
+            raise _too_many_joins()
+        return self.reading.with_fields(joins=(*self.reading.joins, join))
+
+    def _merges_in_hand(self, commits: Mapping[str, Commit]) -> tuple[Merge, ...]:
         """Of a range that is too long, so that at least these authors cannot waive it."""
         read = (merge for each in self.reading.ranges for merge in each.merges)
-        return (*read, *(Merge(commits=(commit.sha,), authors=_names(commit.authors)) for commit in commits))
+        return (*read, *(Merge(commits=(each.sha,), authors=names_of(each.authors)) for each in commits.values()))
 
-    async def _read_again(self, join: Join) -> None:
+    async def _compare(self, since: str) -> tuple[Mapping[str, Commit], Join]:
+        revision = self.reading.revision
         try:
-            await self._read(await self._server.first_parents(self._repository, join.base, self.reading.revision) or ())
-            await self._update(authors=self._with_authors(self.history.merges_after(join.base) or ()))
-        except TooLongError as error:
-            msg = f"the commits of deleted releases do not fit into this one ({error}): create a new version"
-            raise RefusedError(msg) from error
-
-    async def _commits_after(self, since: str) -> Sequence[Commit] | None:
-        """The first parents that ``since`` lacks; None if the revision does not continue it."""
-        try:
-            commits = await self._server.first_parents(self._repository, since, self.reading.revision)
+            commits = await self._server.between(self._repository, since, revision)
         except GoneError:
-            return None
-        if not commits or commits[-1].parents[:1] == (since,):
-            return commits
-        # It came in with a merged branch. Then the first parents end at one of its ancestors, which must not be a
-        # commit from the middle of a pull request: nobody has reviewed that state.
-        return commits if commits[-1].parents and await self._was_on_branch(commits[-1].parents[0], since) else None
+            return await self._compare_with_earlier(since)
+        join = self._join_of(since, commits)
+        if since in (join.bases or ()):
+            return commits, join
+        dropped = await self._server.between(self._repository, revision, since)
+        newest = walk(since, lambda sha: dropped[sha].parents if sha in dropped else None)[0][:MAX_DROPPED]
+        is_expected = not dropped or await is_branching(self._questions, self.reading, self._others, since, dropped)
+        return commits, join.with_fields(dropped=tuple(newest) or None, gap=None if is_expected else "Diverged")
 
-    async def _was_on_branch(self, commit: str, descendant: str) -> bool:
-        """Whether it is a first parent of the descendant, or has run, as when develop and main take turns."""
-        if any(commit == join.since for each in self._others for join in each.joins):
-            return True
-        between = await self._server.first_parents(self._repository, commit, descendant)
-        return bool(between and between[-1].parents[:1] == (commit,))
+    async def _compare_with_earlier(self, since: str) -> tuple[Mapping[str, Commit], Join]:
+        """With an ancestor of a commit that the server has lost. Whoever waives the gap should see these commits."""
+        bases = (join.base for each in self._others if each.revision == since for join in each.joins)
+        for earlier in [each for each in dict.fromkeys(bases) if each != since][:_MAX_EARLIER_COMMITS]:
+            try:
+                commits = await self._server.between(self._repository, earlier, self.reading.revision)
+            except GoneError:
+                continue
+            return commits, self._join_of(since, commits).with_fields(gap="Diverged")
+        return {}, Join(since=since, base=self.reading.revision, gap="Diverged", bases=())
 
-    async def _commits_after_earlier(self, asked: Sequence[str]) -> Sequence[Commit]:
-        """Those after the nearest commit that the application has a record of."""
-        recorded = (c for each in reversed(self._others) for c in (each.revision, *(join.base for join in each.joins)))
-        candidates = [commit for commit in dict.fromkeys((*recorded, *asked)) if commit != self.reading.revision]
-        for candidate in candidates[:_MAX_EARLIER_COMMITS]:
-            if commits := await self._commits_after(candidate):
-                return commits
-        return ()
+    def _join_of(self, since: str, commits: Mapping[str, Commit]) -> Join:
+        def parents_of(sha: str) -> Sequence[str] | None:
+            return commits[sha].parents if sha in commits else None
 
-    async def _read(self, commits: Sequence[Commit]) -> None:
+        bases = walk(self.reading.revision, parents_of)[1]
+        if len(bases) > MAX_BASES:
+            msg = f"more than {MAX_BASES} branches from before {since[:12]}"
+            raise TooLongError(msg)
+        base = first_parent_line(self.reading.revision, parents_of)[1] or since
+        return Join(since=since, base=base, bases=tuple(sorted(bases)))
+
+    async def _read(self, commits: Mapping[str, Commit], join: Join) -> None:
         """Add the commits that no reading has, with their pull requests."""
         history = self.history
-        if sum(not history.knows(commit.sha) for commit in commits) > MAX_NEW_COMMITS:
+        if sum(history.stored(sha) is None for sha in commits) > MAX_NEW_COMMITS:
             msg = f"more than {MAX_NEW_COMMITS} commits"
             raise TooLongError(msg)
         merges: list[Merge] = []
-        index = 0
-        while index < len(commits):
-            commit = commits[index]
-            if history.knows(commit.sha) or len(merges) == MAX_MERGES:
-                await self._add_range(merges, commit.sha)
-            if history.knows(commit.sha):
-                index += 1
-                continue
-            try:
-                merges.append(await self._merge(commits[index:]))
-            except PortError:
-                # Half of the ranges are kept for those that are full.
-                if len(self.reading.ranges) < MAX_RANGES // 2:
-                    await self._add_range(merges, commit.sha)
-                raise
-            index += len(merges[-1].commits)
-        if merges:
-            await self._add_range(merges, commits[-1].parents[0])
+        # The server may have lost since.
+        start = join.base if join.gap else join.since
+        try:
+            async for merge in CommitReader(self._questions, commits, history).merges(start, branches_of(self.reading)):
+                if merges and _continues(merge, merges[-1]):
+                    merges[-1] = merge.with_fields(commits=(*merges[-1].commits, *merge.commits))
+                    continue
+                if len(merges) == MAX_MERGES:
+                    await self._add_range(merges)
+                merges.append(merge)
+        except PortError:
+            # Half of the ranges are kept for those that are full.
+            if len(self.reading.ranges) < MAX_RANGES // 2:
+                await self._add_range(merges)
+            raise
+        await self._add_range(merges)
 
-    async def _merge(self, commits: Sequence[Commit]) -> Merge:
-        """The merge that ends with the first of the commits."""
-        pull = await self._server.pull_request(self._repository, commits[0])
-        if pull is None or pull.base_repository_id != self._repository.id or pull.merge_commit != commits[0].sha:
-            return Merge(commits=(commits[0].sha,), authors=_names(commits[0].authors))
-        own = [commit for commit, sha in zip(commits, pull.commits, strict=False) if commit.sha == sha]
-        own = own if own and own == list(commits[: len(own)]) else [commits[0]]
-        # The author of a merge that the server has made is whoever pressed the button, often the reviewer.
-        authors = () if pull.is_merged_unchanged else _names(author for commit in own for author in commit.authors)
-        return Merge(commits=tuple(commit.sha for commit in own), authors=authors, pull_request=_facts(pull))
-
-    async def _add_range(self, merges: list[Merge], base: str) -> None:
+    async def _add_range(self, merges: list[Merge]) -> None:
         """Move the merges into the reading."""
         if not merges:
             return
+        base = (merges[-1].parents or merges[-1].commits[-1:])[0]
         ranges = (*self.reading.ranges, CommitRange(merges=tuple(merges), base=base))
-        size = sum(len(each.model_dump_json(exclude_none=True)) for each in ranges)
+        size = sum(len(each.model_dump_json(exclude_none=True)) for each in (*ranges, *self.reading.joins))
         if len(ranges) > MAX_RANGES or size > MAX_BYTES:
             msg = f"more than {MAX_BYTES} bytes"
             raise TooLongError(msg)
@@ -226,49 +216,11 @@ class _Reader:
         self.reading = reading
 
 
-def _facts(pull: PullRequest) -> MergedPullRequest:
-    """With the last decision of each account before the merge."""
-    latest = {review.account.casefold(): review for review in pull.reviews if review.at <= pull.merged_at}
-    reviews = tuple(
-        CodeReview(
-            by=review.account[:_MAX_NAME],
-            decision=review.decision.value,
-            at=review.at.replace(microsecond=0),
-            lacks_write_access=not review.can_write or None,
-            for_other_head=review.commit not in (None, pull.head) or None,
-        )
-        for review in latest.values()
-        if review.account
-    )
-    return MergedPullRequest(
-        number=pull.number,
-        branch=pull.base_branch[:320],
-        head=pull.head,
-        merged_at=pull.merged_at.replace(microsecond=0),
-        merged_by_hand=not pull.is_merged_unchanged or None,
-        opener=pull.opener[:_MAX_NAME] or "(deleted)",
-        authors=_names(pull.authors),
-        pushers=None if pull.pushers is None else _limited(tuple(each[:_MAX_NAME] for each in pull.pushers)),
-        pushed_at=pull.last_push.replace(microsecond=0) if pull.last_push else None,
-        reviews=_limited(reviews),
-    )
+def _continues(older: Merge, newer: Merge) -> bool:
+    """Whether both are consecutive commits about which nothing is known but the same authors."""
+    are_plain = all(each.dump().keys() <= {"commits", "parents", "authors"} for each in (older, newer))
+    return are_plain and newer.parents == older.commits and newer.authors == older.authors
 
 
-def _names(authors: Iterable[Author]) -> tuple[str, ...]:
-    """As Git writes them, with the account in place of the name, which anybody can choose."""
-
-    def name(author: Author) -> str:
-        address = "".join(each for each in author.email if each.isprintable() and each not in "<> ")[:_MAX_NAME]
-        account = (author.account or "")[:_MAX_NAME]
-        return f"{account} <{address}>" if account and address else account or address
-
-    with_account_first = sorted(authors, key=lambda author: author.account is None)
-    return tuple(dict.fromkeys(filter(None, map(name, with_account_first))))[:MAX_PEOPLE]
-
-
-def _limited(people: tuple[T, ...]) -> tuple[T, ...]:
-    """What the server vouches for is never cut."""
-    if len(people) > MAX_PEOPLE:
-        msg = f"more than {MAX_PEOPLE} people"
-        raise TooLongError(msg)
-    return people
+def _too_many_joins() -> RefusedError:
+    return RefusedError(f"the release was compared with {MAX_JOINS} commits already: create a new version")

@@ -31,6 +31,8 @@ FIRST_PAUSE: Final = timedelta(seconds=5)
 MAX_PAUSE: Final = timedelta(minutes=2)
 """Between two attempts for a release that is less than a day old, such as while its tag is missing."""
 MAX_PAUSE_WHEN_OLD: Final = timedelta(minutes=15)
+PATIENCE: Final = timedelta(minutes=15)
+"""After that, a question that a working server keeps failing to answer becomes an exception that can be waived."""
 _TICK: Final = timedelta(seconds=1)
 _ATTEMPTS: Final = 8
 
@@ -48,6 +50,7 @@ class _Watched:
     reading: SourceReading | None
     retry_at: datetime | None = None
     pause: timedelta = FIRST_PAUSE
+    failing_since: datetime | None = None
 
 
 class Sources:
@@ -168,6 +171,7 @@ class Sources:
         except Exception as error:
             log.exception("reading the source failed", stack=application[0], release=name)
             problem = f"internal error ({type(error).__name__}): report it with the connector's log"
+        watched.failing_since = None if problem is None else watched.failing_since or self._clock.now()
         if problem is not None:
             log.warning("the source cannot be read; trying again", stack=application[0], release=name, problem=problem)
             with suppress(PortError):
@@ -183,8 +187,9 @@ class Sources:
         if (limit := self._limits.get(entry.host)) and self._clock.now() < limit.until:
             raise PortError(str(limit))
         server = await self.logins.server(entry, entry.secret_name)
+        gives_up = watched.failing_since is not None and self._clock.now() - watched.failing_since >= PATIENCE
         try:
-            return await read_source(server, request, watched.reading, others, save)
+            return await read_source(server, request, watched.reading, others, save, gives_up=gives_up)
         except RateLimitError as error:
             self._limits[entry.host] = error
             raise

@@ -1,7 +1,7 @@
 """A Git server, such as GitHub, GitLab, or Gitea. It returns facts and judges nothing."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Final, Protocol
@@ -26,6 +26,10 @@ class UnreadableError(UnreachableError):
 
 class TooLongError(RefusedError):
     """A list is longer than what is read. It is never cut."""
+
+
+class UnprocessableError(RefusedError):
+    """The server cannot work out the answer to this one request, as for a very large comparison."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,7 +59,15 @@ class Commit:
     sha: str
     parents: tuple[str, ...]
     authors: tuple[Author, ...] = ()
-    """Its author and everybody in a trailer ``Co-authored-by``. For a merge, also those of what it brought in."""
+    """Its author, then everybody in a trailer ``Co-authored-by``."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PushedFiles:
+    """What a commit without a pull request has changed, and who pushed it first according to the server's log."""
+
+    account: str
+    paths: tuple[str, ...]
 
 
 class Decision(StrEnum):
@@ -78,6 +90,8 @@ class Review:
     can_write: bool
     commit: str | None = None
     """The head that it was given for, where the server says so. A force push can move it: also compare ``at``."""
+    is_for_same_changes: bool = False
+    """It was given before a push or a change of the base branch, but exactly the changes that it saw were merged."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,11 +116,21 @@ class PullRequest:
     authors: tuple[Author, ...]
     """The authors and co-authors of all its commits."""
     pushers: tuple[str, ...] | None
-    """None if the server does not name all of them."""
+    """None if the server does not name all of them. A reviewer who has only updated the branch is not among them."""
     last_push: datetime | None
     """Or a later change of the base branch, which also changes what reviewers see. None if the server does not tell."""
     reviews: tuple[Review, ...]
     """Oldest first. It includes those after the merge."""
+    head_branch: str | None = None
+    """None for the branch of a fork."""
+    is_clean_merge: bool = False
+    """The server vouches that it has made ``merge_commit`` from its two parents."""
+    co_authors: tuple[Author, ...] = ()
+    """Those of ``authors`` whom only trailers name."""
+    updates: tuple[str, ...] = ()
+    """Merge commits with which reviewers have updated the branch, and changed nothing."""
+    earlier_pushers: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """By commit: who pushed it to another branch before this one had it."""
 
 
 class GitServer(Protocol):
@@ -124,14 +148,27 @@ class GitServer(Protocol):
         """Whether the commit is the branch's head or an ancestor of it. False if there is no such branch."""
         ...
 
+    async def branch(self, repository: Repository, name: str) -> str | None:
+        """The head of a branch. None if there is no such branch."""
+        ...
+
     async def tag(self, repository: Repository, name: str) -> str | None:
         """The commit to which a tag points, also an annotated one. None if there is no such tag."""
+        ...
+
+    async def between(self, repository: Repository, base: str, head: str) -> Mapping[str, Commit]:
+        """Like ``git rev-list BASE..HEAD``, by hash and in any order."""
+        ...
+
+    async def merge_bases(self, repository: Repository, one: str, other: str) -> Sequence[str]:
+        """Like ``git merge-base --all``."""
         ...
 
     async def first_parents(self, repository: Repository, base: str, head: str) -> Sequence[Commit] | None:
         """Like ``git rev-list --first-parent BASE..HEAD``, newest first. None if ``base`` is no ancestor of ``head``.
 
         If ``base`` came in with a merged branch, the first parent of the last commit is an ancestor of ``base``.
+        A merge also has the authors of what it brought in.
         """
         ...
 
@@ -140,6 +177,18 @@ class GitServer(Protocol):
 
         Ask from the newest commit back, and skip the ``commits`` of each answer.
         """
+        ...
+
+    async def open_pull_request(self, repository: Repository, number: int) -> PullRequest:
+        """A pull request that is not merged yet, as if its head were merged now. Raises GoneError for any other."""
+        ...
+
+    async def is_clean_merge(self, repository: Repository, commit: Commit) -> bool:
+        """Whether the commit has the changes of its two parents, and none of its own. False if that is not certain."""
+        ...
+
+    async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:
+        """None if the server's log lacks the push, or the commit changes anything but a few plain files."""
         ...
 
     async def close(self) -> None:

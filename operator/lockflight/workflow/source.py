@@ -8,7 +8,7 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, Source
-from lockflight.api.reviews import MAX_JOINS, SourceRequest
+from lockflight.api.reviews import MAX_JOINS, MAX_PEOPLE, SourceRequest
 from lockflight.policy.changes.emergency import open_debts
 from lockflight.policy.gates import applies
 from lockflight.policy.snapshot import EffectiveEnvironment
@@ -16,6 +16,7 @@ from lockflight.policy.source.chain import is_answered
 from lockflight.policy.source.claims import refs_to_confirm, refuse_claims
 from lockflight.policy.source.judgment import reading_entry
 from lockflight.policy.source.origin import claimed_commit, running_commits, source_of, starts_in
+from lockflight.policy.source.rules import review_branches
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.versions import version_order
 from lockflight.workflow.gather.passages import current_targets
@@ -38,6 +39,8 @@ def source_request(
     awaited = {each.spec.environment_ref.name for each in promotions if is_open(each)}
     refs: list[str] = []
     since: list[str] = []
+    branches: set[str] = set()
+    exempt: set[str] = set()
     # Releases that nothing waits for do not subscribe to changes, because there may be thousands.
     with nullcontext() if awaited else deps.store.without_tracking():
         releases = deps.store.siblings(stack, release.spec.application)
@@ -46,6 +49,8 @@ def source_request(
             is_judged = applies(reasons.SOURCE, Action.DEPLOY, effective.spec.tier) and not effective.spec.retired
             if not is_judged or refuse_claims(release, releases, entry) is not None:
                 continue
+            branches.update(review_branches(entry))
+            exempt.update((entry.reviews and entry.reviews.exempt) or ())
             for running in _replaced(deps, release, effective.name, is_awaited=effective.name in awaited):
                 refs += refs_to_confirm(source, entry)
                 since += (c for start in starts_in(effective, release, releases, running) for c in start.candidates)
@@ -57,6 +62,8 @@ def source_request(
         revision=revision,
         refs=tuple(sorted(set(refs))),
         since=tuple(sorted(set(since)))[:MAX_JOINS],
+        branches=tuple(sorted(branches))[:MAX_PEOPLE],
+        exempt=tuple(sorted(exempt))[:MAX_PEOPLE],
     )
 
 

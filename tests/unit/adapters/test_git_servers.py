@@ -4,6 +4,7 @@ import difflib
 import ssl
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 import pytest
 from aiohttp import web
@@ -12,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from lockflight.adapters import pki
 from lockflight.adapters.git_servers import default_api_url
+from lockflight.adapters.git_servers.contents import merge_lines
 from lockflight.adapters.git_servers.diffs import are_same_changes
 from lockflight.adapters.git_servers.values import authors_of
 from lockflight.ports.errors import GoneError, RefusedError, UnreachableError
@@ -183,8 +185,15 @@ async def test_a_list_with_a_gap_is_an_error(stand_in, repository):
         await merged(stand_in.connect(), repository, head)
 
 
+@only_gitlab
+async def test_notes_that_gitlab_counts_but_hides_are_no_error(stand_in, repository):
+    stand_in.edit = editing("/notes", lambda items: items[:1])
+    assert standing_approvals(await merged(stand_in.connect(), repository, repository.change())) == {"rita"}
+
+
+@only_github
 async def test_reviews_that_end_early_are_an_error(stand_in, repository):
-    stand_in.edit = editing(("/timeline", "/notes"), lambda items: items[:1])
+    stand_in.edit = editing("/timeline", lambda items: items[:1])
     with pytest.raises(UnreadableError, match="only a part"):
         await merged(stand_in.connect(), repository, repository.change())
 
@@ -312,10 +321,21 @@ async def test_changes_that_gitlab_does_not_show_are_compared_by_hash(stand_in, 
     stand_in.edit = editing("/compare", lambda found: {**found, "diffs": each_with(diff="")(found["diffs"])})
     assert (await merged(stand_in.connect(), repository, sha)).is_merged_unchanged
     altered = {"X-Gitlab-Blob-Id": "0" * 40}
-    stand_in.fault = lambda request: web.Response(headers=altered) if request.query.get("ref") == head else None
+    missing = partial(web.json_response, {"message": "404 Tree Not Found"}, status=404)
+
+    def without_trees(request):
+        return missing() if request.path.endswith("/tree") else None
+
+    stand_in.fault = lambda request: (
+        web.Response(headers=altered)
+        if request.method == "HEAD" and request.query["ref"] == head
+        else without_trees(request)
+    )
     assert not (await merged(stand_in.connect(), repository, sha)).is_merged_unchanged
-    stand_in.edit = editing("/compare", lambda _: {"diffs": [], "compare_timeout": True})
+    stand_in.edit, stand_in.fault = editing("/compare", lambda _: {"diffs": [], "compare_timeout": True}), without_trees
     assert not (await merged(stand_in.connect(), repository, sha)).is_merged_unchanged
+    stand_in.fault = lambda _: None
+    assert (await merged(stand_in.connect(), repository, sha)).is_merged_unchanged, "the hashes of its files tell"
 
 
 def diff(old, new):
@@ -339,6 +359,56 @@ def diff(old, new):
 )
 def test_changes_may_shift_but_not_move(reviewed, merged_as, is_same):
     assert are_same_changes(diff(*reviewed), diff(*merged_as)) is is_same
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "expected"),
+    [
+        ("aBcd", "abCd", "aBCd"),
+        ("aBcd", "aBcD", "aBcD"),
+        ("aBcd", "aXcd", None),
+        ("aXbcd", "aYbcd", None),
+        ("ad", "abCd", None),
+    ],
+)
+def test_edits_of_one_file_are_merged_unless_they_overlap(ours, theirs, expected):
+    base, ours, theirs, expected = (each and "\n".join(each).encode() for each in ("abcd", ours, theirs, expected))
+    assert merge_lines(base, ours, theirs) == expected
+
+
+@pytest.mark.parametrize("by", ["dana", "rita"])
+@pytest.mark.parametrize("adding", [(), ("backdoor",)])
+async def test_an_update_of_the_branch_keeps_an_approval_unless_it_adds_something(stand_in, repository, by, adding):
+    repository.push("feature", "dana")
+    repository.review(number := repository.open("feature", "dana"), "rita")
+    repository.push("main", "sam")
+    repository.push_merge("feature", "main", by, adding=adding)
+    pull = await merged(stand_in.connect(), repository, repository.merge(number))
+    assert [each.is_for_same_changes for each in pull.reviews] == [not adding]
+    assert ("rita" in pull.pushers) == (by == "rita" and bool(adding))
+
+
+async def test_whoever_cuts_a_branch_does_not_hide_who_pushed_its_commits(stand_in, repository):
+    repository.move("release", pushed := repository.push("other", "dana", written_by="laptop"), "sam")
+    pull = await merged(stand_in.connect(), repository, repository.merge(repository.open("release", "sam")))
+    assert pull.earlier_pushers == {pushed: "dana"}
+
+
+@only_github
+@pytest.mark.parametrize("style", ["squash", "merge"])
+async def test_a_stack_counts_for_its_target_if_each_pull_request_has_its_own_commit(stand_in, repository, style):
+    repository.move("upper", repository.push("lower", "dana"), "dana")
+    repository.push("upper", "dana")
+    repository.merge(repository.open("lower", "dana"), "squash")
+    sha = repository.merge(repository.open("upper", "dana"), style)
+
+    def stacked(item):
+        base = {**item["base"], "ref": "lower" if item["number"] == 2 else "main"}
+        return {**item, "base": base, "stack": {"base": {"ref": "main"}}}
+
+    stand_in.edit = editing("/pulls", lambda items: list(map(stacked, items)))
+    pull = await merged(stand_in.connect(), repository, sha)
+    assert (pull.base_branch, pull.is_merged_unchanged) == (("main", True) if style == "squash" else ("lower", False))
 
 
 def test_co_authors_as_people_write_them():

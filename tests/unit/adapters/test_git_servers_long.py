@@ -1,6 +1,9 @@
 """A range of 1,000 commits, each with a pull request of its own, fits into GitHub's 5,000 requests an hour."""
 
-from tests.contract.test_git_servers import standing_approvals
+from lockflight.api.reviews import Reviews, SourceRequest
+from lockflight.connector.source_reading import read_source
+from lockflight.policy.source.chain import History
+from lockflight.policy.source.commits import judge_commits
 from tests.git_stand_ins import GitHubStandIn
 
 
@@ -11,8 +14,14 @@ async def test_a_thousand_pull_requests_take_four_requests_each():
             head = repository.change(
                 approvers=[f"reviewer{number % 20}"], style=("merge", "squash", "rebase")[number % 3]
             )
-        facts = await server.repository(repository.path)
-        commits = await server.first_parents(facts, repository.first, head)
-        pulls = [await server.pull_request(facts, commit) for commit in commits]
-    assert sum(pull.is_merged_unchanged and len(standing_approvals(pull)) == 1 for pull in pulls) == 1000
-    assert len(stand_in.exchanges) <= 4050
+        request = SourceRequest(
+            repository="git.example/bank/payments",
+            revision=head,
+            refs=("refs/heads/main",),
+            since=(repository.first,),
+            branches=("main", "develop"),
+        )
+        chain = History(await read_source(server, request)).chain(repository.first)
+    states = [each.verdict.state for each in judge_commits(chain.merges, Reviews(), ["main"]).values()]
+    assert (chain.gap, states) == (None, ["Reviewed"] * 1334)
+    assert len(stand_in.exchanges) <= 4100

@@ -210,6 +210,10 @@ async def test_an_error_never_reads_as_unsigned(registry: Registry, place: str, 
         "blob": f"blobs/{content_digest(b'one')}",
     }[place]
     registry.statuses[path], registry.files[path] = status, body
+    if place in ("sig", "tag"):
+        found = await registry.find()
+        assert (found.documents, "not everything was read" in found.incomplete) == ((b"one",), True)
+        del registry.files[REFERRERS]
     with pytest.raises(BusyError if status == 429 else PortError):
         await registry.find()
 

@@ -30,6 +30,8 @@ def check(server, repository, tmp_path):
         options = {"--type": server.product.lower(), "--login": str(tmp_path), "--api-url": server.url, "-o": "json"}
         options |= {"--revision": repository.branches["main"], "--since": repository.first}
         options |= dict(zip(arguments[::2], arguments[1::2], strict=True))
+        if "--pull-request" in options:
+            del options["--revision"], options["--since"]
         command = ["source", "check", url, *(word for option in options.items() for word in option)]
         result = await asyncio.to_thread(CliRunner().invoke, cli, command, catch_exceptions=False)
         assert TOKEN not in result.output
@@ -61,6 +63,23 @@ async def test_it_judges_as_the_gates_do(check, repository, server):
     assert "is not in develop" in problems(await check("--branch", "develop"))[0]
     assert "wrong order" in problems(await check("--revision", reviewed, "--since", direct))[0]
     assert server.writes == []
+
+
+async def test_it_judges_a_pull_request_before_its_merge(check, repository):
+    repository.move("develop", repository.first, "dana")
+    repository.change(base="develop")
+    pushed, release = repository.push("develop", "dana"), str(repository.open("develop", "dana"))
+    assert problems(await check("--pull-request", release)) == [f"{pushed[:12]} came without a pull request"]
+    repository.push("work", "dana", co_authors=["laptop"])
+    number = repository.open("work", "dana")
+    assert problems(await check("--pull-request", str(number))) == [f"pull request {number} has 0 of 1 approvals"]
+    repository.review(number, "rita")
+    code, findings = await check("--pull-request", str(number))
+    assert (code, ("ok", f"pull request {number} was approved by rita") in findings) == (0, True)
+    assert [message.partition(",")[0] for level, message in findings if level == "warning"] == [
+        "no account is known for laptop@bank.example"
+    ]
+    assert "no open pull request 1" in problems(await check("--pull-request", "1"))[0]
 
 
 async def test_each_mistake_is_named(check, server, tmp_path):

@@ -193,19 +193,20 @@ async def test_what_runs_may_come_in_with_a_merged_branch(server: FakeGitServer,
     on_main = repository.change()
     merged = repository.merge(repository.open("stable", "dana"))
     chain = History(await read_source(server, request(repository, running))).chain(running)
-    assert (chain.commits, chain.base, chain.gap) == ((merged, on_main), repository.first, None)
+    assert (chain.commits, chain.base, chain.gap) == ((merged, *repository.with_own(on_main)), repository.first, None)
 
 
-async def test_a_history_that_leaves_from_inside_a_pull_request_has_diverged(
-    server: FakeGitServer, repository: FakeRepository
+@pytest.mark.parametrize("style", ["merge", "rebase"])
+async def test_a_branch_that_leaves_from_inside_a_pull_request_has_diverged(
+    server: FakeGitServer, repository: FakeRepository, style: Any
 ) -> None:
-    reverted_later = repository.push("work", "dana")
-    repository.push("work", "dana")
-    running = repository.branches["keep"] = repository.merge(repository.open("work", "dana"))
-    repository.move("keep", running, "dana")
-    repository.move("main", reverted_later, "dana")
-    repository.merge(repository.open("keep", "dana"))
-    assert History(await read_source(server, request(repository, running))).chain(running).gap is GapCause.DIVERGED
+    for _ in range(2):
+        repository.push("work", "dana")
+    running = repository.merge(repository.open("work", "dana"), style)
+    repository.move("release/1", repository.added(repository.first)[-1], "dana")
+    repository.change(base="release/1")
+    asked = request(repository, running, "release/1").with_fields(branches=("main", "release/*"))
+    assert History(await read_source(server, asked)).chain(running).gap is GapCause.DIVERGED
 
 
 class LimitedServer(FakeGitServer):
@@ -238,7 +239,7 @@ async def test_a_thousand_pull_requests_are_read_once_across_rate_limits() -> No
     reading = await read_source(server, request(repository), saved[-1], save=save)
     chain = History(SourceReading.model_validate(reading.dump())).chain(repository.first)
     assert (len(chain.commits), chain.gap, server.lookups) == (1000, None, 1002)
-    assert len(json.dumps(reading.dump(), separators=(",", ":"))) < 500_000
+    assert len(json.dumps(reading.dump(), separators=(",", ":"))) < 520_000
     assert len(saved) < 20
 
 

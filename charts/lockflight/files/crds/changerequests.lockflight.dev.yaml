@@ -2601,6 +2601,11 @@ spec:
                             maxLength: 1024
                             pattern: \S
                             type: string
+                          release:
+                            description: 'If it covers the whole application: the
+                              release that has it.'
+                            maxLength: 253
+                            type: string
                           role:
                             description: In which role.
                             maxLength: 40

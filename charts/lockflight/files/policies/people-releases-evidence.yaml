@@ -255,6 +255,7 @@ spec:
       + (has(variables.entry.result) ? ' --result ' + string(variables.entry.result) : '')
       + (has(variables.entry.role) ? ' --role ' + string(variables.entry.role) : '')
       + (has(variables.entry.since) ? ' --since ' + string(variables.entry.since) : '')
+      + (has(variables.entry.commits) ? ' --commits COMMITS' : '')
       + (has(variables.entry.reason) ? ' --reason WHY' : '')
   - name: how
     expression: |-

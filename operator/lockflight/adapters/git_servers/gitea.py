@@ -7,11 +7,12 @@ from functools import partial
 from typing import Final
 from urllib.parse import quote
 
+from lockflight.adapters.git_servers.contents import Entry, Folder, NotComparableError
 from lockflight.adapters.git_servers.diffs import are_same_changes
 from lockflight.adapters.git_servers.http import Json, Query
 from lockflight.adapters.git_servers.pushes import Page, Push, PushLog
-from lockflight.adapters.git_servers.server import Server, all_authors, fast_forward, first_parent_path
-from lockflight.adapters.git_servers.values import commit_of, login_of, sha_of, time_of
+from lockflight.adapters.git_servers.server import Merged, Proposal, Server, fast_forwarded, first_parent_path
+from lockflight.adapters.git_servers.values import commit_of, content_of, entries_of, login_of, sha_of, time_of
 from lockflight.adapters.tickets.http import TooLargeError
 from lockflight.ports.errors import GoneError
 from lockflight.ports.git_servers import Commit, Decision, PullRequest, Repository, Review
@@ -60,8 +61,7 @@ class Gitea(Server):
         if pull is None or not pull["merged"] or pull["merge_commit_sha"] != commit.sha:
             return None
         number = int(pull["number"])
-        # Without a page, it is complete. Its pages can be empty in the middle, and have no total.
-        timeline = self._http.objects(await self._http.get(f"{root}/issues/{number}/timeline") or [], "a timeline")
+        timeline = await self._timeline(repository, number)
         # After a merge by hand, the field merged_at is the date that the author chose.
         merged_at = max(_times(timeline, "merge_pull"), default=None)
         if merged_at is None:
@@ -70,28 +70,65 @@ class Gitea(Server):
         # The field head.sha follows the branch, also after the merge.
         refs = await self._http.get(f"{root}/git/refs/pull/{number}/head")
         base, head = sha_of(pull["merge_base"]), sha_of((refs[0] if isinstance(refs, list) else refs)["object"]["sha"])
-        own = {each.sha: each async for each in self._between(repository, base, head)}
+        proposal = await self._proposal(repository, pull, timeline, (base, head), merged_at)
         if commit.sha == head:
-            added = fast_forward(own, head, base)
+            merged = fast_forwarded(proposal.commits, head, base)
         else:
-            added = await self._copied(repository, number, commit, first_parent_path(own, head))
-        changes = _times(timeline, "pull_push", "change_target_branch")
-        pushed = self._pushed(await self._pushes(repository, pull, head, own, merged_at), changes, merged_at)
-        return PullRequest(
+            merged = await self._copied(repository, number, commit, first_parent_path(proposal.commits, head))
+            onto = next(iter(commit.parents), None)
+            if merged is None and onto and await self._has_changes_of(repository, base, head, onto, commit.sha):
+                merged = Merged((commit.sha,), onto)
+        return await self._facts(repository, proposal, commit.sha, merged)
+
+    async def _open(self, repository: Repository, number: int) -> Proposal | None:
+        pull = await self._http.find(f"/repos/{repository.path}/pulls/{number}")
+        if pull is None or pull["state"] != "open":
+            return None
+        head = sha_of(pull["head"]["sha"])
+        ends = await self._fork_point(repository, pull["base"]["ref"], head), head
+        return await self._proposal(repository, pull, await self._timeline(repository, number), ends, self._clock.now())
+
+    async def _timeline(self, repository: Repository, number: int) -> list[Json]:
+        # Without a page, it is complete. Its pages can be empty in the middle, and have no total.
+        path = f"/repos/{repository.path}/issues/{number}/timeline"
+        return self._http.objects(await self._http.get(path) or [], "a timeline")
+
+    async def _proposal(
+        self, repository: Repository, pull: Json, timeline: Sequence[Json], ends: tuple[str, str], until: datetime
+    ) -> Proposal:
+        (base, head), number = ends, int(pull["number"])
+        own = {each.sha: each async for each in self._between(repository, base, head)}
+
+        async def base_at(time: datetime) -> str | None:
+            changes = (event for event in timeline if event["type"] == "change_target_branch")
+            branch = next((event["old_ref"] for event in changes if time_of(event["created_at"]) >= time), None)
+            return await self._log(repository).head_at(branch, time) if branch else None
+
+        return Proposal(
             number=number,
             base_repository_id=str(pull["base"]["repo_id"]),
             base_branch=pull["base"]["ref"],
+            base=base,
             head=head,
-            merge_commit=commit.sha,
-            commits=added or (commit.sha,),
-            is_merged_unchanged=added is not None,
-            merged_at=merged_at,
+            head_branch=pull["head"]["label"] if str(pull["head"]["repo_id"]) == repository.id else None,
+            commits=own,
             opener=login_of(pull["user"]),
-            authors=all_authors(own.values()),
-            pushers=pushed.by,
-            last_push=pushed.at,
-            reviews=await self._reviews(f"{root}/pulls/{number}", timeline),
+            until=until,
+            pushes=await self._pushes(repository, pull, head, own, until),
+            other_changes=_times(timeline, "pull_push"),
+            retargeted=_times(timeline, "change_target_branch"),
+            base_at=base_at,
+            reviews=await self._reviews(f"/repos/{repository.path}/pulls/{number}", timeline),
         )
+
+    async def _folder(self, repository: Repository, folder: Folder) -> Mapping[str, Entry]:
+        found = await self._http.get(f"/repos/{repository.path}/git/trees/{folder.id or folder.commit}")
+        if len(items := found["tree"] or []) != found["total_count"]:
+            raise NotComparableError
+        return entries_of(items, "path", "sha")
+
+    async def _file(self, repository: Repository, blob: str) -> bytes:
+        return content_of(await self._http.get(f"/repos/{repository.path}/git/blobs/{blob}"))
 
     async def _may_be_listed_later(self, repository: Repository, commit: Commit) -> bool:
         """Gitea records a merge as part of its push."""
@@ -100,11 +137,11 @@ class Gitea(Server):
 
     async def _copied(
         self, repository: Repository, number: int, commit: Commit, own: Sequence[Commit]
-    ) -> tuple[str, ...] | None:
+    ) -> Merged | None:
         """The commits that end with ``commit`` and have exactly the pull request's changes, if there are such."""
         root = f"/repos/{repository.path}"
         if await self._are_equal(f"{root}/pulls/{number}.diff", f"{root}/git/commits/{commit.sha}.diff"):
-            return (commit.sha,)
+            return Merged((commit.sha,), commit.parents[0]) if commit.parents else None
         # A rebase leaves out merge commits, and so brings back whatever one of them has hidden from the reviewers.
         if len(own) < 2 or any(len(each.parents) != 1 for each in own):
             return None
@@ -116,7 +153,7 @@ class Gitea(Server):
             if len(commit.parents) != 1 or not await self._are_equal(*diffs):
                 return None
             added.append(commit.sha)
-        return tuple(added)
+        return Merged(tuple(added), commit.parents[0])
 
     async def _are_equal(self, one: str, other: str) -> bool:
         try:
@@ -138,7 +175,8 @@ class Gitea(Server):
                 can_write=item["official"] is True,
                 commit=item["commit_id"],
             )
-            async for item in self._http.items(f"{path}/reviews", _PAGE)
+            # The total includes the drafts of others.
+            async for item in self._http.items(f"{path}/reviews", _PAGE, counts_hidden=True)
             if item["state"] in _DECISIONS
         ]
         return tuple(sorted(reviews, key=lambda review: review.at))
@@ -150,15 +188,17 @@ class Gitea(Server):
         source = pull["head"]["repo"]
         if source is None:
             return None
-        log = self._cache(repository).logs.setdefault(
-            source["full_name"], PushLog(partial(self._feed, source["full_name"]), _PAGE)
-        )
+        log = self._log(repository, source["full_name"])
         try:
             return await log.leading_to(pull["head"]["label"], head, own.values(), merged_at)
         except GoneError:
             if str(source["id"]) != repository.id:
                 return None
             raise
+
+    def _log(self, repository: Repository, path: str | None = None) -> PushLog:
+        path = path or repository.path
+        return self._cache(repository).logs.setdefault(path, PushLog(partial(self._feed, path), _PAGE))
 
     async def _feed(self, path: str, query: Query) -> Page:
         entries = self._http.objects(

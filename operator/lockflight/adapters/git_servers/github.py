@@ -1,17 +1,18 @@
 """GitHub and GitHub Enterprise Server. A pull request takes four requests; a rebase may take more."""
 
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from typing import Final
 from urllib.parse import quote
 
+from lockflight.adapters.git_servers.contents import Entry, Folder, NotComparableError
 from lockflight.adapters.git_servers.diffs import are_same_changes, file_diff
 from lockflight.adapters.git_servers.http import GitHttp, Json, Query
 from lockflight.adapters.git_servers.pushes import Page, Push, PushLog
-from lockflight.adapters.git_servers.server import LOG_DELAY, Server, all_authors, first_parent_path
-from lockflight.adapters.git_servers.values import commit_of, login_of, sha_of, time_of
+from lockflight.adapters.git_servers.server import LOG_DELAY, Merged, Proposal, Server, first_parent_path
+from lockflight.adapters.git_servers.values import commit_of, content_of, entries_of, login_of, sha_of, time_of
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.ports.git_servers import MAX_COMMITS, Commit, Decision, PullRequest, Repository, Review
 from lockflight.ports.operator import Clock
@@ -121,31 +122,86 @@ class GitHub(Server):
         pull = await self._merged_as(repository, commit.sha, commit.parents[1:])
         if pull is None or not commit.parents:
             return None
-        number, head, merged_at = int(pull["number"]), sha_of(pull["head"]["sha"]), time_of(pull["merged_at"])
-        added, before = await self._added(repository, pull["base"]["ref"], commit, merged_at)
+        head, merged_at = sha_of(pull["head"]["sha"]), time_of(pull["merged_at"])
+        branch, stack = pull["base"]["ref"], pull.get("stack")
+        # One merge commit for a whole stack has more than the reviewers of any of its pull requests have seen.
+        is_stacked = stack is not None and stack["base"]["ref"] != branch and len(commit.parents) == 1
+        target = pull["stack"]["base"]["ref"] if is_stacked else branch
+        added, before = await self._added(repository, target, commit, merged_at)
         # Not pulls/N/commits, which ends at 250.
         own = await self._compare(repository, before, head)
+        proposal = await self._proposal(repository, pull, before, own, merged_at)
         if len(commit.parents) > 1:
             is_unchanged = bool(added) and commit.parents[1:] == (head,)
+        elif is_stacked:
+            is_unchanged = bool(added) and await self._follows_in_stack(repository, proposal, before, commit)
+            proposal = replace(proposal, base_branch=target, retargeted=await self._stack_changes(repository, proposal))
         else:
-            is_unchanged = bool(added) and await self._is_copy(repository, added, before, own)
-        reviews, retargeted = await self._timeline(repository, number)
-        pushed = self._pushed(await self._pushes(repository, pull, own), retargeted, merged_at)
-        return PullRequest(
+            is_unchanged = bool(added) and (
+                await self._is_copy(repository, added, before, own)
+                or await self._has_changes_of(repository, before, head, before, commit.sha)
+            )
+        facts = await self._facts(repository, proposal, commit.sha, Merged(added, before) if is_unchanged else None)
+        return replace(facts, commits=added or (commit.sha,), is_clean_merge=is_unchanged and len(commit.parents) > 1)
+
+    async def _follows_in_stack(self, repository: Repository, proposal: Proposal, before: str, commit: Commit) -> bool:
+        """Whether it follows the merge of the pull request below it, with just what it adds to that one."""
+        below = await self._merged_as(repository, before)
+        if below is None or below["head"]["ref"] != proposal.base_branch:
+            return False
+        return await self._has_changes_of(repository, sha_of(below["head"]["sha"]), proposal.head, before, commit.sha)
+
+    async def _stack_changes(self, repository: Repository, proposal: Proposal) -> list[datetime]:
+        """What reviewers see depends on the branch below, so a push to either is like another base branch."""
+        log = PushLog(partial(self._activity, repository, repository.path), _ref_query(proposal.base_branch))
+        below = await log.since(min((review.at for review in proposal.reviews), default=proposal.until))
+        # A deletion ends in zeros.
+        pushes = (push for push in (*below, *(proposal.pushes or ())) if (push.after or "").strip("0"))
+        return [*proposal.retargeted, *(push.at for push in pushes if push.at <= proposal.until)]
+
+    async def _open(self, repository: Repository, number: int) -> Proposal | None:
+        pull = await self.http_for(repository.path).find(f"/repos/{repository.path}/pulls/{number}")
+        if pull is None or pull["state"] != "open":
+            return None
+        head = sha_of(pull["head"]["sha"])
+        base = await self._fork_point(repository, pull["base"]["ref"], head)
+        own = await self._compare(repository, base, head)
+        return await self._proposal(repository, pull, base, own, self._clock.now())
+
+    async def _proposal(
+        self, repository: Repository, pull: Json, base: str, own: _Comparison, until: datetime
+    ) -> Proposal:
+        number, head = int(pull["number"]), pull["head"]
+        reviews, retargeted = await self._timeline(repository, number, is_merged=bool(pull["merged_at"]))
+        return Proposal(
             number=number,
             base_repository_id=str(pull["base"]["repo"]["id"]),
             base_branch=pull["base"]["ref"],
-            head=head,
-            merge_commit=commit.sha,
-            commits=added or (commit.sha,),
-            is_merged_unchanged=is_unchanged,
-            merged_at=merged_at,
+            base=base,
+            head=sha_of(head["sha"]),
+            head_branch=head["ref"] if head["repo"] and str(head["repo"]["id"]) == repository.id else None,
+            commits=own.commits,
             opener=login_of(pull["user"]),
-            authors=all_authors(own.commits.values()),
-            pushers=pushed.by,
-            last_push=pushed.at,
+            until=until,
+            pushes=await self._pushes(repository, pull, own, until),
+            retargeted=retargeted,
             reviews=reviews,
         )
+
+    async def _folder(self, repository: Repository, folder: Folder) -> Mapping[str, Entry]:
+        http, root = self.http_for(repository.path), f"/repos/{repository.path}/git"
+        tree = folder.id or sha_of((await http.get(f"{root}/commits/{folder.commit}"))["tree"]["sha"])
+        found = await http.get(f"{root}/trees/{tree}")
+        if found["truncated"]:
+            raise NotComparableError
+        return entries_of(found["tree"], "path", "sha")
+
+    async def _file(self, repository: Repository, blob: str) -> bytes:
+        return content_of(await self.http_for(repository.path).get(f"/repos/{repository.path}/git/blobs/{blob}"))
+
+    def _log(self, repository: Repository) -> PushLog:
+        log = PushLog(partial(self._activity, repository, repository.path), PAGE)
+        return self._cache(repository).logs.setdefault("", log)
 
     async def _merged_as(self, repository: Repository, sha: str, merged_heads: Sequence[str] = ()) -> Json | None:
         """The list also has open pull requests, and those whose commits came along with another one."""
@@ -167,10 +223,7 @@ class GitHub(Server):
         return first
 
     async def _may_be_listed_later(self, repository: Repository, commit: Commit) -> bool:
-        log = self._cache(repository).logs.setdefault(
-            "", PushLog(partial(self._activity, repository, repository.path), PAGE)
-        )
-        recent = await log.since(self._clock.now() - LOG_DELAY)
+        recent = await self._log(repository).since(self._clock.now() - LOG_DELAY)
         return any(push.is_server_merge and push.after == commit.sha for push in recent)
 
     async def _added(
@@ -216,10 +269,12 @@ class GitHub(Server):
         merged = (await self._compare(repository, before, added[0])).diff
         return own.diff is not None and merged is not None and are_same_changes(own.diff, merged)
 
-    async def _timeline(self, repository: Repository, number: int) -> tuple[tuple[Review, ...], list[datetime]]:
+    async def _timeline(
+        self, repository: Repository, number: int, *, is_merged: bool
+    ) -> tuple[tuple[Review, ...], list[datetime]]:
         """The decisions, and when the base branch was changed. pulls/N/reviews would have only the former."""
         http, path = self.http_for(repository.path), f"/repos/{repository.path}/issues/{number}/timeline"
-        reviews, retargeted, is_complete = [], [], False
+        reviews, retargeted, is_complete = [], [], not is_merged
         async for event in http.items(path, PAGE):
             kind = event.get("event")
             is_complete |= kind == "merged"
@@ -243,14 +298,14 @@ class GitHub(Server):
             known[account] = found is not None and found["permission"] in ("admin", "write")
         return known[account]
 
-    async def _pushes(self, repository: Repository, pull: Json, own: _Comparison) -> list[Push] | None:
+    async def _pushes(self, repository: Repository, pull: Json, own: _Comparison, until: datetime) -> list[Push] | None:
         head = pull["head"]
         if head["repo"] is None:
             return None
         # A log for one pull request is not kept.
         log = PushLog(partial(self._activity, repository, head["repo"]["full_name"]), _ref_query(head["ref"]))
         try:
-            return await log.leading_to(head["ref"], head["sha"], own.commits.values(), time_of(pull["merged_at"]))
+            return await log.leading_to(head["ref"], head["sha"], own.commits.values(), until)
         except (GoneError, RefusedError) as error:
             is_hidden_fork = str(head["repo"]["id"]) != repository.id and not isinstance(error, LoginError)
             if is_hidden_fork:

@@ -6,11 +6,12 @@ from functools import partial
 from typing import Final
 from urllib.parse import quote
 
+from lockflight.adapters.git_servers.contents import Entry, Folder
 from lockflight.adapters.git_servers.diffs import are_same_changes, file_diff
 from lockflight.adapters.git_servers.http import Json, Query
 from lockflight.adapters.git_servers.pushes import Page, Push, PushLog
-from lockflight.adapters.git_servers.server import Server, all_authors, fast_forward
-from lockflight.adapters.git_servers.values import authors_of, sha_of, time_of
+from lockflight.adapters.git_servers.server import Merged, Proposal, Server, fast_forwarded
+from lockflight.adapters.git_servers.values import authors_of, content_of, entries_of, sha_of, time_of
 from lockflight.adapters.tickets.http import BadRequestError, TooLargeError
 from lockflight.ports.errors import GoneError, RefusedError, UnreachableError
 from lockflight.ports.git_servers import Commit, Decision, PullRequest, Repository, Review
@@ -74,9 +75,29 @@ class GitLab(Server):
         request = await self._merged_as(repository, commit)
         if request is None or not commit.parents:
             return None
-        path, head = f"/projects/{repository.id}/merge_requests/{int(request['iid'])}", sha_of(request["sha"])
         # Without a time of the merge, no approval is known to be before it.
-        merged_at = time_of(request["merged_at"] or request["created_at"])
+        proposal, is_current = await self._proposal(
+            repository, request, time_of(request["merged_at"] or request["created_at"])
+        )
+        base, head, onto = proposal.base, proposal.head, commit.parents[0]
+        merged = None
+        if commit.sha == head:
+            merged = fast_forwarded(proposal.commits, head, base)
+        elif await self._is_unchanged(repository, commit, base, head) or await self._has_changes_of(
+            repository, base, head, onto, commit.sha
+        ):
+            merged = Merged((commit.sha,), onto)
+        return await self._facts(repository, proposal, commit.sha, merged if is_current else None)
+
+    async def _open(self, repository: Repository, number: int) -> Proposal | None:
+        request = await self._http.find(f"/projects/{repository.id}/merge_requests/{number}")
+        if request is None or request["state"] != "opened":
+            return None
+        return (await self._proposal(repository, request, self._clock.now()))[0]
+
+    async def _proposal(self, repository: Repository, request: Json, until: datetime) -> tuple[Proposal, bool]:
+        """Also whether the last version that reviewers could see is that of its head."""
+        path, head = f"/projects/{repository.id}/merge_requests/{int(request['iid'])}", sha_of(request["sha"])
         versions = [version async for version in self._http.items(f"{path}/versions", PAGE)]
         last = max(versions, key=lambda version: version["id"])
         base = sha_of(last["base_commit_sha"])
@@ -84,28 +105,38 @@ class GitLab(Server):
         own = {each.sha: each async for each in self._between(repository, base, head)}
         if head not in own:
             raise self._http.incomplete(f"the commits of merge request {request['iid']}")
-        if commit.sha == head:
-            added = fast_forward(own, head, base)
-        else:
-            added = (commit.sha,) if await self._is_unchanged(repository, commit, base, head) else None
         notes = [note async for note in self._notes(path)]
-        changes = [time_of(last["created_at"]), *(at for _, text, at in notes if text.startswith(_RETARGETED))]
-        pushed = self._pushed(await self._pushes(repository, request, own, merged_at), changes, merged_at)
-        return PullRequest(
+
+        async def base_at(time: datetime) -> str | None:
+            earlier = (version for version in versions if time_of(version["created_at"]) < time)
+            seen = max(earlier, key=lambda version: version["id"], default=None)
+            return sha_of(seen["base_commit_sha"]) if seen else None
+
+        proposal = Proposal(
             number=request["iid"],
             base_repository_id=str(request["target_project_id"]),
             base_branch=request["target_branch"],
+            base=base,
             head=head,
-            merge_commit=commit.sha,
-            commits=added or (commit.sha,),
-            is_merged_unchanged=added is not None and last["head_commit_sha"] == head,
-            merged_at=merged_at,
+            head_branch=request["source_branch"] if str(request["source_project_id"]) == repository.id else None,
+            commits=own,
             opener=request["author"]["username"],
-            authors=all_authors(own.values()),
-            pushers=pushed.by,
-            last_push=pushed.at,
+            until=until,
+            pushes=await self._pushes(repository, request, own, until),
+            other_changes=[time_of(last["created_at"])],
+            retargeted=[at for _, text, at in notes if text.startswith(_RETARGETED)],
+            base_at=base_at,
             reviews=await self._reviews(repository, path, notes),
         )
+        return proposal, last["head_commit_sha"] == head
+
+    async def _folder(self, repository: Repository, folder: Folder) -> Mapping[str, Entry]:
+        query = {**PAGE, "pagination": "keyset", "ref": folder.commit, **({"path": folder.path} if folder.path else {})}
+        items = [item async for item in self._http.items(f"/projects/{repository.id}/repository/tree", query)]
+        return entries_of(items, "name", "id")
+
+    async def _file(self, repository: Repository, blob: str) -> bytes:
+        return content_of(await self._http.get(f"/projects/{repository.id}/repository/blobs/{blob}"))
 
     async def _merged_as(self, repository: Repository, commit: Commit) -> Json | None:
         """The list also has open merge requests, and all later ones that contain the commit."""
@@ -127,7 +158,7 @@ class GitLab(Server):
         return min(requests, key=lambda request: (came_along(request), request["merged_at"] or ""), default=None)
 
     async def _may_be_listed_later(self, repository: Repository, commit: Commit) -> bool:
-        recent = await self._log(repository, repository.id).since(self._clock.now() - _MERGE_DELAY)
+        recent = await self._log(repository).since(self._clock.now() - _MERGE_DELAY)
         return any(push.after == commit.sha for push in recent)
 
     async def _is_unchanged(self, repository: Repository, commit: Commit, base: str, head: str) -> bool:
@@ -163,7 +194,8 @@ class GitLab(Server):
 
     async def _notes(self, path: str) -> AsyncIterator[tuple[Json, str, datetime]]:
         """Only what GitLab itself has written: anybody can comment with the same words."""
-        async for note in self._http.items(f"{path}/notes", {**PAGE, "sort": "asc"}):
+        # The total includes mentions in projects that the login may not see.
+        async for note in self._http.items(f"{path}/notes", {**PAGE, "sort": "asc"}, counts_hidden=True):
             if note["system"] is True:
                 yield note["author"], note["body"][:100], time_of(note["created_at"])
 
@@ -207,7 +239,8 @@ class GitLab(Server):
                 return None
             raise
 
-    def _log(self, repository: Repository, project: str) -> PushLog:
+    def _log(self, repository: Repository, project: str | None = None) -> PushLog:
+        project = project or repository.id
         log = PushLog(partial(self._events, project), {**PAGE, "action": "pushed"})
         return self._cache(repository).logs.setdefault(project, log)
 

@@ -16,7 +16,7 @@ from lockflight.adapters import network
 from lockflight.adapters.answers import is_page, requested_pause
 from lockflight.adapters.tickets.http import Answer, BadRequestError, Http
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
-from lockflight.ports.git_servers import MAX_COMMITS, RateLimitError, TooLongError, UnreadableError
+from lockflight.ports.git_servers import MAX_COMMITS, RateLimitError, TooLongError, UnprocessableError, UnreadableError
 from lockflight.ports.operator import Clock
 from lockflight.ports.tickets import LoginError
 
@@ -28,7 +28,12 @@ _DEFAULT_PAUSE: Final = timedelta(minutes=1)
 _MAX_PAUSE: Final = timedelta(hours=1)
 _SAFE_URL: Final = re.compile(r"(https://[\w.-]+|http://(127\.0\.0\.1|localhost))(:\d{1,5})?(/[^\s?#]*)?")
 _NEXT_LINK: Final = re.compile(r'<([^>]*)>\s*;\s*rel="next"')
-_ERRORS: Final[Mapping[int, type[PortError]]] = {400: BadRequestError, 404: GoneError, 410: GoneError}
+_ERRORS: Final[Mapping[int, type[PortError]]] = {
+    400: BadRequestError,
+    404: GoneError,
+    410: GoneError,
+    422: UnprocessableError,
+}
 
 
 class GitHttp(Http):
@@ -73,8 +78,11 @@ class GitHttp(Http):
         number = answer.headers.get("X-Next-Page")
         return answer, {**query, "page": number} if number else None
 
-    async def items(self, path: str, query: Query) -> AsyncIterator[Json]:
-        """All items of a list. Raises UnreadableError if the server has announced more."""
+    async def items(self, path: str, query: Query, *, counts_hidden: bool = False) -> AsyncIterator[Json]:
+        """All items of a list. Raises UnreadableError if the server has announced more.
+
+        ``counts_hidden``: the total includes items that the login may not see, so any page can be short or empty.
+        """
         count = 0
         for _ in range(_MAX_PAGES):
             answer, following = await self.page(path, query)
@@ -85,11 +93,13 @@ class GitHttp(Http):
                 break
             for item in items:
                 yield item
+            number = int(query.get("page", 1))
+            may_have_more = count < total and bool(items)
             if following is not None:
                 query = following
-            elif count < total and items:
-                query = {**query, "page": str(int(query.get("page", 1)) + 1)}
-            elif count < total:
+            elif may_have_more:
+                query = {**query, "page": str(number + 1)}
+            elif count < total and not counts_hidden:
                 raise self.incomplete(path)
             else:
                 return

@@ -11,6 +11,8 @@ from lockflight.ports.git_servers import Commit
 
 MAX_PAGES: Final = 400
 """Of one log. Older pushes are unknown."""
+_MAX_EARLIER_PAGES: Final = 10
+"""How far the log is searched for an earlier push of commits that it has shown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,6 +63,31 @@ class PushLog:
                 break
         return found
 
+    async def head_at(self, branch: str, time: datetime) -> str | None:
+        """Where the branch was at that time. None if the log does not tell."""
+        async for page in self.pages():
+            for push in page:
+                if push.branch == branch and push.at <= time and push.after:
+                    return push.after
+        return None
+
+    async def first_pushes(self, commits: Collection[Commit]) -> dict[str, Push]:
+        """By commit, the oldest push to any branch that ended in it."""
+        wanted, unseen = {commit.sha for commit in commits}, _fork_points(commits)
+        found: dict[str, Push] = {}
+        pages = 0
+        async for page in self.pages():
+            for push in page:
+                if push.after in wanted:
+                    found[push.after] = push
+                elif found and push.before and push.after:
+                    # No commit reaches the server before its parents.
+                    unseen.discard(push.after)
+            pages += bool(found)
+            if found and (not unseen or pages > _MAX_EARLIER_PAGES):
+                break
+        return found
+
     async def leading_to(
         self, branch: str, head: str, commits: Collection[Commit], until: datetime
     ) -> list[Push] | None:
@@ -68,7 +95,7 @@ class PushLog:
 
         It ends where the branch was created, or left its base: who pushed to ``develop`` last year is no pusher today.
         """
-        fork_points = {parent for commit in commits for parent in commit.parents} - {commit.sha for commit in commits}
+        fork_points = _fork_points(commits)
         found: list[Push] = []
         unused: list[Push] = []
         async for page in self.pages():
@@ -83,6 +110,10 @@ class PushLog:
             else:
                 return found if all(push.account for push in found) else None
         return None
+
+
+def _fork_points(commits: Collection[Commit]) -> set[str]:
+    return {parent for commit in commits for parent in commit.parents} - {commit.sha for commit in commits}
 
 
 def _begins(found: Sequence[Push], older: Sequence[Push], fork_points: Collection[str]) -> bool:

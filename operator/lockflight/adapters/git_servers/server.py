@@ -1,22 +1,35 @@
-"""What is the same for every Git server: checking names, and walking the history."""
+"""What is the same for every Git server: checking names, walking the history, and comparing changes."""
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from functools import partial
 from typing import ClassVar, Final
 
+from lockflight.adapters.git_servers.contents import Contents, Entry, Folder, NotComparableError
 from lockflight.adapters.git_servers.http import GitHttp
 from lockflight.adapters.git_servers.pushes import Push, PushLog
 from lockflight.adapters.git_servers.values import SHA
+from lockflight.adapters.tickets.http import TooLargeError
 from lockflight.ports.errors import GoneError, UnreachableError
-from lockflight.ports.git_servers import Author, Commit, PullRequest, Repository, UnreadableError
+from lockflight.ports.git_servers import (
+    Author,
+    Commit,
+    Decision,
+    PullRequest,
+    PushedFiles,
+    Repository,
+    Review,
+    UnreadableError,
+)
 from lockflight.ports.operator import Clock
 
 LOG_DELAY: Final = timedelta(minutes=5)
 """How long a server may take to log a push."""
 _MAX_CACHES: Final = 50
+_MAX_PUSHED_FILES: Final = 16
 _PATH: Final = re.compile(r"[\w.+-]+(/[\w.+-]+)+", re.ASCII)
 _NOT_IN_REFS: Final = re.compile(r"[\x00-\x20\x7f~^:?*\[\\]|\.\.|@\{|//|(^|/)\.|^/|/$|^$")
 
@@ -35,6 +48,39 @@ class Cache:
 
     logs: dict[str, PushLog] = field(default_factory=dict)
     can_write: dict[str, bool] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Proposal:
+    """What a server tells about a pull request, apart from its merge."""
+
+    number: int
+    base_repository_id: str
+    base_branch: str
+    base: str
+    """A commit of the base branch that has everything of ``head`` but ``commits``."""
+    head: str
+    head_branch: str | None
+    commits: Mapping[str, Commit]
+    opener: str
+    until: datetime
+    """When it was merged, or else now."""
+    pushes: Sequence[Push] | None
+    other_changes: Sequence[datetime] = ()
+    """Further times at which the server has noted a new head."""
+    retargeted: Sequence[datetime]
+    """When its base branch was changed."""
+    base_at: Callable[[datetime], Awaitable[str | None]] | None = None
+    """What ``base`` was before one of those times, where the server tells."""
+    reviews: tuple[Review, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Merged:
+    """The first parents that have exactly the changes of a pull request, newest first, and the commit before them."""
+
+    commits: tuple[str, ...]
+    onto: str
 
 
 class Server(ABC):
@@ -70,15 +116,37 @@ class Server(ABC):
     async def contains(self, repository: Repository, branch: str, commit: str) -> bool:
         """See GitServer."""
         _require_hashes(commit)
+        # Never by name: a tag of the same name would win.
+        head = await self.branch(repository, branch)
         with self._http.parsing():
-            # Never by name: a tag of the same name would win.
-            head = None if _NOT_IN_REFS.search(branch) else await self._branch(repository, branch)
             return head is not None and await self._reaches(repository, head, commit)
+
+    async def branch(self, repository: Repository, name: str) -> str | None:
+        """See GitServer."""
+        with self._http.parsing():
+            return None if _NOT_IN_REFS.search(name) else await self._branch(repository, name)
 
     async def tag(self, repository: Repository, name: str) -> str | None:
         """See GitServer."""
         with self._http.parsing():
             return None if _NOT_IN_REFS.search(name) else await self._tag(repository, name)
+
+    async def between(self, repository: Repository, base: str, head: str) -> Mapping[str, Commit]:
+        """See GitServer."""
+        _require_hashes(base, head)
+        with self._http.parsing():
+            is_behind = await self._reaches(repository, base, head)
+            return {} if is_behind else await self._all_between(repository, base, head)
+
+    async def merge_bases(self, repository: Repository, one: str, other: str) -> Sequence[str]:
+        """See GitServer."""
+        commits = await self.between(repository, one, other)
+        bases: list[str] = []
+        with self._http.parsing():
+            for end in _ends(commits, other):
+                if not any([await self._is_ancestor(repository, end, base) for base in bases]):
+                    bases = [*[base for base in bases if not await self._is_ancestor(repository, base, end)], end]
+        return bases
 
     async def first_parents(self, repository: Repository, base: str, head: str) -> Sequence[Commit] | None:
         """See GitServer."""
@@ -86,12 +154,8 @@ class Server(ABC):
         with self._http.parsing():
             if not await self._reaches(repository, head, base):
                 return None
-            commits = {commit.sha: commit async for commit in self._between(repository, base, head)}
-            path = first_parent_path(commits, head)
-            end = next(iter(path[-1].parents), None) if path else head
-            if end not in (base, None) and not await self._reaches(repository, base, end):
-                raise self._http.incomplete(f"the commits from {base[:12]} to {head[:12]}")
-        return _with_merged_authors(path, commits)
+            commits = await self._all_between(repository, base, head)
+        return _with_merged_authors(first_parent_path(commits, head), commits)
 
     async def pull_request(self, repository: Repository, commit: Commit) -> PullRequest | None:
         """See GitServer."""
@@ -103,6 +167,35 @@ class Server(ABC):
                 msg = f"{self._http.host} may not list the pull request of {commit.sha[:12]} yet, which was just pushed"
                 raise UnreachableError(msg)
         return pull
+
+    async def open_pull_request(self, repository: Repository, number: int) -> PullRequest:
+        """See GitServer."""
+        with self._http.parsing():
+            proposal = await self._open(repository, number)
+            if proposal is None:
+                msg = f"{repository.path} on {self._http.host} has no open pull request {number}"
+                raise GoneError(msg)
+            return await self._facts(repository, proposal, proposal.head, Merged((proposal.head,), proposal.base))
+
+    async def is_clean_merge(self, repository: Repository, commit: Commit) -> bool:
+        """See GitServer."""
+        if len(commit.parents) != 2:
+            return False
+        with self._http.parsing():
+            ours, theirs = commit.parents
+            return await self._has_changes_of(repository, ours, theirs, ours, commit.sha)
+
+    async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:
+        """See GitServer."""
+        with self._http.parsing():
+            push = (await self._log(repository).first_pushes([commit])).get(commit.sha)
+            if push is None or push.account is None or len(commit.parents) != 1:
+                return None
+            try:
+                paths = await self._contents(repository).changed_files(commit.parents[0], commit.sha, _MAX_PUSHED_FILES)
+            except (NotComparableError, TooLargeError):
+                return None
+        return PushedFiles(account=push.account, paths=paths)
 
     async def close(self) -> None:
         """Close the connections."""
@@ -126,6 +219,119 @@ class Server(ABC):
             which = " or ".join(dict.fromkeys((commit[:12], head[:12])))
             msg = f"{repository.path} on {self._http.host} lacks commit {which}: check the ID, or push it there"
             raise GoneError(msg) from None
+
+    async def _all_between(self, repository: Repository, base: str, head: str) -> dict[str, Commit]:
+        """A commit that the list leaves out would escape every check."""
+        commits = {commit.sha: commit async for commit in self._between(repository, base, head)}
+        for end in _ends(commits, head):
+            if end != base and not await self._reaches(repository, base, end):
+                raise self._http.incomplete(f"the commits from {base[:12]} to {head[:12]}")
+        return commits
+
+    async def _fork_point(self, repository: Repository, branch: str, head: str) -> str:
+        """Where an open pull request leaves its base branch."""
+        tip = await self._branch(repository, branch)
+        bases = await self.merge_bases(repository, tip, head) if tip else ()
+        if not bases:
+            msg = f"{head[:12]} has no commit in common with {branch} on {self._http.host}"
+            raise GoneError(msg)
+        return bases[0]
+
+    def _contents(self, repository: Repository) -> Contents:
+        return Contents(partial(self._folder, repository), partial(self._file, repository))
+
+    async def _has_changes_of(self, repository: Repository, base: str, head: str, onto: str, result: str) -> bool:
+        """Whether ``result`` is ``onto`` with what ``git diff BASE...HEAD`` shows, and with nothing else."""
+        contents = self._contents(repository)
+        try:
+            # Among several merge bases, any one alone could bring back what the other side has removed.
+            verdicts = [
+                await contents.is_merge(each, onto, head, result)
+                for each in await self.merge_bases(repository, base, head)
+            ]
+        except (NotComparableError, TooLargeError, GoneError):
+            return False
+        return bool(verdicts) and all(verdicts)
+
+    async def _facts(
+        self, repository: Repository, proposal: Proposal, merge_commit: str, merged: Merged | None
+    ) -> PullRequest:
+        """``merged`` is None unless the server confirms that the branch got the changes of the head."""
+        updates = await self._updates_by_reviewers(repository, proposal)
+        pushed = self._pushed(proposal.pushes, [*proposal.other_changes, *proposal.retargeted], proposal.until)
+        pushers = pushed.by and tuple(
+            sorted({push.account for push in proposal.pushes or () if push.account and push not in updates})
+        )
+        merges = tuple(filter(None, updates.values()))
+        written = [commit for commit in proposal.commits.values() if commit.sha not in merges]
+        reviews = proposal.reviews
+        if merged is not None and pushed.at is not None:
+            reviews = tuple([await self._carried(repository, proposal, each, merged, pushed.at) for each in reviews])
+        main_authors = {author.email for commit in written for author in commit.authors[:1]}
+        return PullRequest(
+            number=proposal.number,
+            base_repository_id=proposal.base_repository_id,
+            base_branch=proposal.base_branch,
+            head=proposal.head,
+            head_branch=proposal.head_branch,
+            merge_commit=merge_commit,
+            commits=merged.commits if merged else (merge_commit,),
+            is_merged_unchanged=merged is not None,
+            merged_at=proposal.until,
+            opener=proposal.opener,
+            authors=all_authors(written),
+            co_authors=tuple(author for author in all_authors(written) if author.email not in main_authors),
+            pushers=pushers,
+            last_push=pushed.at,
+            reviews=reviews,
+            updates=merges,
+            earlier_pushers=await self._earlier_pushers(repository, proposal),
+        )
+
+    async def _updates_by_reviewers(self, repository: Repository, proposal: Proposal) -> dict[Push, str | None]:
+        """Their pushes that left the changes as they were, each with its merge commit unless it was a rebase."""
+        reviewers = {review.account for review in proposal.reviews if review.decision is Decision.APPROVED}
+        updates: dict[Push, str | None] = {}
+        for push in (proposal.pushes or ())[:-1]:
+            if push.account not in reviewers or push.before is None or push.after is None:
+                continue
+            try:
+                bases = await self.merge_bases(repository, proposal.base, push.after)
+            except GoneError:
+                continue
+            if bases and await self._has_changes_of(repository, bases[0], push.before, bases[0], push.after):
+                commit = proposal.commits.get(push.after)
+                updates[push] = push.after if commit and commit.parents == (push.before, bases[0]) else None
+        return updates
+
+    async def _carried(
+        self, repository: Repository, proposal: Proposal, review: Review, merged: Merged, last_push: datetime
+    ) -> Review:
+        """An approval outlasts later pushes and another base branch if exactly the changes that it saw were merged."""
+        is_for_other_head = review.commit not in (None, proposal.head)
+        if review.decision is not Decision.APPROVED or (review.at > last_push and not is_for_other_head):
+            return review
+        pushes = proposal.pushes or ()
+        # A force push can move a review to the last head, so only an earlier one is taken at its word.
+        head = (
+            review.commit if is_for_other_head else next((each.after for each in pushes if each.at < review.at), None)
+        )
+        base: str | None = proposal.base
+        if any(at >= review.at for at in proposal.retargeted) or (is_for_other_head and proposal.retargeted):
+            base = await proposal.base_at(review.at) if proposal.base_at else None
+        if head is None or base is None or head not in (each.after for each in pushes):
+            return review
+        is_same = await self._has_changes_of(repository, base, head, merged.onto, merged.commits[0])
+        return replace(review, is_for_same_changes=is_same)
+
+    async def _earlier_pushers(self, repository: Repository, proposal: Proposal) -> dict[str, str]:
+        """Whoever cuts a branch seems to have pushed all that it inherits, and an address need not name its author."""
+        if proposal.pushes is None or proposal.head_branch is None:
+            return {}
+        first = await self._log(repository).first_pushes(proposal.commits.values())
+        return {
+            sha: push.account for sha, push in first.items() if push.account and push.branch != proposal.head_branch
+        }
 
     def _pushed(self, pushes: Sequence[Push] | None, changes: Iterable[datetime], merged_at: datetime) -> Pushed:
         """``changes`` are other times at which reviewers got to see something else."""
@@ -162,6 +368,19 @@ class Server(ABC):
     async def _pull_request(self, repository: Repository, commit: Commit) -> PullRequest | None: ...
 
     @abstractmethod
+    async def _open(self, repository: Repository, number: int) -> Proposal | None: ...
+
+    @abstractmethod
+    def _log(self, repository: Repository) -> PushLog:
+        """Of all branches."""
+
+    @abstractmethod
+    async def _folder(self, repository: Repository, folder: Folder) -> Mapping[str, Entry]: ...
+
+    @abstractmethod
+    async def _file(self, repository: Repository, blob: str) -> bytes: ...
+
+    @abstractmethod
     async def _may_be_listed_later(self, repository: Repository, commit: Commit) -> bool: ...
 
 
@@ -183,9 +402,21 @@ def fast_forward(commits: Mapping[str, Commit], head: str, merge_base: str) -> t
     return tuple(commit.sha for commit in path) if path and path[-1].parents[:1] == (merge_base,) else None
 
 
+def fast_forwarded(commits: Mapping[str, Commit], head: str, merge_base: str) -> Merged | None:
+    """The same, with the commit before them."""
+    added = fast_forward(commits, head, merge_base)
+    return Merged(added, merge_base) if added else None
+
+
 def all_authors(commits: Iterable[Commit]) -> tuple[Author, ...]:
     """Each one once."""
     return tuple(dict.fromkeys(author for commit in commits for author in commit.authors))
+
+
+def _ends(commits: Mapping[str, Commit], head: str) -> list[str]:
+    """Where a list of commits ends: the parents that it lacks, or the head itself."""
+    named = (head, *(parent for commit in commits.values() for parent in commit.parents))
+    return [each for each in dict.fromkeys(named) if each not in commits]
 
 
 def _with_merged_authors(path: Sequence[Commit], commits: Mapping[str, Commit]) -> list[Commit]:

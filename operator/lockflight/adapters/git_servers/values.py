@@ -1,9 +1,12 @@
 """What the answers of all Git servers have in common. A value in another form raises ValueError or TypeError."""
 
 import re
+from base64 import b64decode
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Final
 
+from lockflight.adapters.git_servers.contents import FOLDER, Entry, NotComparableError
 from lockflight.adapters.git_servers.http import Json
 from lockflight.ports.git_servers import Author, Commit
 
@@ -41,6 +44,22 @@ def authors_of(email: str, account: str | None, message: str) -> tuple[Author, .
 def _hidden_account(email: str) -> str | None:
     match = _NO_REPLY.fullmatch(email)
     return match[1] if match else None
+
+
+def entries_of(items: Iterable[Json], name: str, identifier: str) -> dict[str, Entry]:
+    """The content of a folder. Servers differ in the keys for the name and the hash."""
+    return {
+        item[name]: Entry(FOLDER if item["type"] == "tree" else item["mode"], sha_of(item[identifier]))
+        for item in items
+    }
+
+
+def content_of(blob: Json) -> bytes:
+    """Raises NotComparableError if the server has left out some of it."""
+    content = b64decode(blob.get("content") or "")
+    if len(content) != blob["size"]:
+        raise NotComparableError
+    return content
 
 
 def commit_of(item: Json) -> Commit:

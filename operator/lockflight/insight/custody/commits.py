@@ -1,10 +1,11 @@
 """The history of one repository, as far as the sealed answers of its Git server tell it."""
 
-from collections.abc import Container, Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Container, Iterable, Sequence
+from dataclasses import dataclass, field
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
-from lockflight.api.reviews import Merge, SourceReading
+from lockflight.api.reviews import Join, Merge, SourceReading
+from lockflight.policy.source.graph import Node, first_parent_line, merges_of, nodes_in, walk
 
 
 @dataclass(frozen=True, slots=True)
@@ -13,32 +14,35 @@ class SealedMerge:
 
     merge: Merge
     record: AuditRecord
+    parents: tuple[str, ...] = field(default=(), kw_only=True)
+    """Those of the commit that was asked about."""
 
 
 class SealedHistory:
-    """First parents, and what else the server has confirmed as an ancestor."""
+    """The parents of commits, and what else the server has confirmed as an ancestor."""
 
     def __init__(self) -> None:
-        self._parents: dict[str, str] = {}
         self._merges: dict[str, list[SealedMerge]] = {}
-        self._other_ancestors: dict[str, set[str]] = {}
+        self._ancestors: dict[str, set[str]] = {}
         self._readings: dict[str, list[tuple[SourceReading, AuditRecord]]] = {}
 
     def add(self, reading: SourceReading, record: AuditRecord) -> None:
         """Take the facts of one reading. Add them in the order in which they were sealed."""
         self._readings.setdefault(reading.revision, []).append((reading, record))
-        for commit_range in reading.ranges:
-            commits = [commit for merge in commit_range.merges for commit in merge.commits]
-            self._parents |= zip(commits, (*commits[1:], commit_range.base), strict=True)
-            for merge in commit_range.merges:
-                sealed = SealedMerge(merge, record)
-                for commit in merge.commits:
-                    self._merges.setdefault(commit, []).append(sealed)
+        for commit, (merge, parents) in nodes_in(reading.ranges):
+            self._merges.setdefault(commit, []).append(SealedMerge(merge, record, parents=parents))
+            self._ancestors.setdefault(commit, set()).update(parents)
         for join in reading.joins:
-            if join.gap is None and join.base != join.since:
+            self._ancestors.setdefault(join.since, set()).update(join.bases or ())
+            if join.gap is None and join.base != join.since and not join.dropped:
                 # What ran has come in with a merged branch, which began at the base.
-                self._other_ancestors.setdefault(reading.revision, set()).add(join.since)
-                self._other_ancestors.setdefault(join.since, set()).add(join.base)
+                self._ancestors.setdefault(reading.revision, set()).add(join.since)
+                self._ancestors[join.since].add(join.base)
+
+    def join_of(self, revision: str, since: str) -> Join | None:
+        """What the server has last said about the two."""
+        joins = (join for reading, _ in self._readings.get(revision, ()) for join in reading.joins)
+        return next(reversed([join for join in joins if join.since == since]), None)
 
     def records_of(self, revision: str) -> list[AuditRecord]:
         """The records of the readings that are about this revision."""
@@ -51,11 +55,18 @@ class SealedHistory:
     def merge_of(self, commit: str, preferred_readings: Container[str]) -> SealedMerge:
         """What brought a commit. The readings that a gate has judged come first. Servers list pull requests late."""
 
-        def rank(sealed: SealedMerge) -> tuple[bool, bool, int]:
-            spec = sealed.record.spec
-            return spec.facts.get("digest") in preferred_readings, sealed.merge.pull_request is not None, spec.sequence
+        def rank(sealed: SealedMerge) -> tuple[int, ...]:
+            spec, merge = sealed.record.spec, sealed.merge
+            is_preferred = spec.facts.get("digest") in preferred_readings
+            facts = (merge.parents, merge.pull_request, merge.branches)
+            return is_preferred, *(each is not None for each in facts), spec.sequence
 
         return max(self._merges[commit], key=rank)
+
+    def merges_of(self, commits: Sequence[str], preferred_readings: Container[str]) -> tuple[Merge, ...]:
+        """Those of the commits that ``walk`` has found."""
+        sealed = {commit: self.merge_of(commit, preferred_readings) for commit in commits}
+        return merges_of(commits, {commit: Node(each.merge, each.parents) for commit, each in sealed.items()})
 
     def ancestors(self, revision: str) -> set[str]:
         """The revision, and every commit that it is known to contain."""
@@ -63,22 +74,21 @@ class SealedHistory:
         while pending:
             if (commit := pending.pop()) not in found:
                 found.add(commit)
-                pending += filter(None, (self._parents.get(commit), *self._other_ancestors.get(commit, ())))
+                pending += self._ancestors.get(commit, ())
         return found
 
-    def walk(self, revision: str, stop_at: Container[str]) -> tuple[tuple[str, ...], str]:
-        """The first parents from the revision back, and the commit that follows: one to stop at, or one never read."""
-        *commits, end = self._first_parents(revision, stop_at)
-        return tuple(commits), end
+    def walk(
+        self, revision: str, stop_at: Container[str], preferred_readings: Container[str] = ()
+    ) -> tuple[tuple[str, ...], str]:
+        """The commits from the revision back, and where they end: at one never read, or else where first parents do."""
 
-    def _first_parents(self, commit: str, stop_at: Container[str]) -> Iterator[str]:
-        # A pack is untrusted, and may describe a circle.
-        seen: set[str] = set()
-        while commit not in stop_at and commit in self._parents and commit not in seen:
-            seen.add(commit)
-            yield commit
-            commit = self._parents[commit]
-        yield commit
+        def parents_of(commit: str) -> tuple[str, ...] | None:
+            is_known = commit in self._merges and commit not in stop_at
+            return self.merge_of(commit, preferred_readings).parents if is_known else None
+
+        commits, ends = walk(revision, parents_of)
+        unread = (each for each in ends if each not in stop_at)
+        return tuple(commits), next(unread, None) or first_parent_line(revision, parents_of)[1] or revision
 
 
 class SealedHistories:

@@ -5,7 +5,7 @@ them to. Here, each start has to join the last one that was completely deployed 
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -13,10 +13,10 @@ from typing import Any, Final
 from lockflight.api.artifacts import CheckedArtifact
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.reviews import GapCause, Merge, ReviewedRange, Reviews, ReviewState
-from lockflight.insight.custody.commits import SealedHistories, SealedHistory, SealedMerge
+from lockflight.insight.custody.commits import SealedHistories, SealedHistory
 from lockflight.insight.population import RecordedChange, RecordedKind, recorded_changes
 from lockflight.insight.recorded_fates import RecordedFates
-from lockflight.policy.source.approval import judge_merge
+from lockflight.policy.source.commits import judge_commits
 from lockflight.policy.terms.persons import Persons
 
 _BEGINNING: Final = datetime.min.replace(tzinfo=UTC)
@@ -27,7 +27,7 @@ Place = tuple[str, str, str]
 
 @dataclass(frozen=True, slots=True)
 class Commit:
-    """A first parent that a deployment has brought."""
+    """A commit that a deployment has brought."""
 
     id: str
     merge: Merge
@@ -35,12 +35,14 @@ class Commit:
     reviewers: tuple[str, ...] = ()
     problem: str = ""
     waived_by: str = ""
+    parents: tuple[str, ...] | None = None
+    """None if the records have only first parents."""
 
     @property
     def authors(self) -> tuple[str, ...]:
         """Who wrote or pushed it. Whoever only merged a pull request is not among them."""
         pull = self.merge.pull_request
-        if pull is None:
+        if pull is None or (self.parents is not None and self.merge.authors and not pull.merged_by_hand):
             return self.merge.authors
         accounts = (pull.opener, *(pull.pushers or ()))
         with_address = {name.partition(" <")[0] for name in pull.authors}
@@ -61,9 +63,9 @@ class Deployment:
     has_starting_commit: bool = False
     """Whether the rule about reviews begins at ``since``."""
     commits: tuple[Commit, ...] = ()
-    """Newest first."""
+    """Each before its parents."""
     base: str | None = None
-    """The first parent of the oldest of them."""
+    """Where their first parents end."""
     gap: str = ""
     """Why they may not be all that it has brought."""
     must_join: bool = True
@@ -228,11 +230,13 @@ class _Follower:
         longest = max(walks, key=lambda walk: len(walk.commits))
         dropped = tuple(dict.fromkeys(commit for walk in walks for commit in walk.dropped))
         readings = {digest for each in ranges for digest in each.readings}
-        merges = {commit: history.merge_of(commit, readings) for commit in longest.commits}
-        sealed = (*merges.values(), *(history.merge_of(commit, ()) for walk in walks for commit in walk.left_behind))
+        sealed = (
+            *(history.merge_of(commit, readings) for commit in longest.commits),
+            *(history.merge_of(commit, ()) for walk in walks for commit in walk.left_behind),
+        )
         return replace(
             deployment,
-            commits=tuple(self._judged(start, merges, ranges)),
+            commits=tuple(self._judged(start, history.merges_of(longest.commits, readings), ranges)),
             base=longest.base,
             gap=next((walk.gap for walk in walks if walk.gap), ""),
             dropped=dropped,
@@ -243,19 +247,22 @@ class _Follower:
         self, deployment: Deployment, revision: str, history: SealedHistory, ran: str, ranges: Sequence[ReviewedRange]
     ) -> "_Walk":
         """The commits that ``ran`` lacks."""
-        commits, base = history.walk(revision, {ran})
-        if base == ran:
-            return _Walk(commits, base)
-        # For a hotfix that was not merged back, the gates go by its base.
+        readings, join = {digest for each in ranges for digest in each.readings}, history.join_of(revision, ran)
+        # For a hotfix whose branch is gone, the gates go by its base.
         bases = {each.since for each in ranges if each.running == ran and each.since and each.gap is None}
         known = set[str]().union(*map(history.ancestors, {ran, *bases}))
-        commits, base = history.walk(revision, known)
+        commits, base = history.walk(revision, known, readings)
+        if base == ran:
+            return _Walk(commits, base)
         contained = history.ancestors(revision)
         left_behind = history.walk(ran, contained)[0]
         if deployment.first.kind is RecordedKind.ROLLBACK:
             # Only a release that ran here can return, but its records may be in the archive.
             is_joined = base in known or base in self._deployed_revisions or not commits
             return _Walk(commits, base, "" if is_joined else _unknown(base, ran), left_behind=left_behind)
+        if join is not None and join.gap is None and join.dropped and base in known:
+            dropped = tuple(dict.fromkeys((*join.dropped, *left_behind)))
+            return _Walk(commits, base, dropped=dropped, left_behind=left_behind)
         has_diverged = any(each.gap is GapCause.DIVERGED for each in ranges)
         if base not in known:
             if not has_diverged:
@@ -268,20 +275,24 @@ class _Follower:
         return _Walk(commits, base, gap, dropped=left_behind or (ran,), left_behind=left_behind)
 
     def _judged(
-        self, start: RecordedChange, merges: Mapping[str, SealedMerge], ranges: Sequence[ReviewedRange]
+        self, start: RecordedChange, merges: Sequence[Merge], ranges: Sequence[ReviewedRange]
     ) -> Iterator[Commit]:
         """By the rule of that time, or else by the default. What the gates did not accept never becomes Reviewed."""
-        sealed_rule = start.record.spec.facts.get("reviewRule") or {}
+        sealed_rule = dict(start.record.spec.facts.get("reviewRule") or {})
+        branches = sealed_rule.pop("branches", None) or [
+            each.pull_request.branch for each in merges if each.pull_request
+        ]
         rule, persons = Reviews.model_validate(sealed_rule, extra="ignore"), self._trail.persons_at(start.at)
         objections = {commit: each for judged in ranges for each in judged.exceptions for commit in each.commits}
-        for commit, sealed in merges.items():
-            merge, pull = sealed.merge, sealed.merge.pull_request
-            branches: Collection[str] = sealed_rule.get("branches") or ([pull.branch] if pull else [])
-            if pull is not None and merge.commits[0] not in merges:
-                # Nobody has reviewed the state in the middle of a rebase.
-                merge = merge.with_fields(pull_request=pull.with_fields(merged_by_hand=True))
-            verdict = judge_merge(merge, rule, branches, persons)
-            found = Commit(commit, merge, verdict.state, tuple(each.by for each in verdict.reviewers), verdict.problem)
+        for commit, each in judge_commits(merges, rule, branches, persons).items():
+            merge, verdict = each.merge, each.verdict
+            following = merge.commits[merge.commits.index(commit) + 1 :][:1]
+            if each.through is not merge:
+                merge = merge.with_fields(pull_request=each.through.pull_request, problem=each.through.problem)
+            reviewers = tuple(review.by for review in verdict.reviewers)
+            found = Commit(commit, merge, verdict.state, reviewers, verdict.problem)
+            if merge.parents is not None:
+                found = replace(found, parents=following or merge.parents)
             if (objection := objections.get(commit)) is not None:
                 waived_by, problem = objection.waived_by or "", objection.problem or found.problem
                 found = replace(found, review=objection.state, problem=problem, waived_by=waived_by)

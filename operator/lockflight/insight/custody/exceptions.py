@@ -79,7 +79,12 @@ def _of_range(deployment: Deployment) -> _Found:
 
 def _of_commits(deployment: Deployment) -> _Found:
     for commit in (each for each in deployment.commits if each.review is not ReviewState.REVIEWED):
-        if (pull := commit.merge.pull_request) is None:
+        pull = commit.merge.pull_request
+        if pull is None and commit.review is ReviewState.EXEMPT:
+            yield Kind.EXEMPT, f"{short(commit.id)} {commit.problem}"
+        elif pull is None and commit.merge.problem:
+            yield Kind.UNREVIEWED, f"{short(commit.id)} {commit.problem}"
+        elif pull is None:
             yield Kind.DIRECT_PUSH, f"{short(commit.id)} by {', '.join(commit.authors) or 'unknown'}"
         elif commit.review is ReviewState.EXEMPT:
             yield Kind.EXEMPT, f"pull request #{pull.number} by {pull.opener} needs no review"
@@ -129,6 +134,8 @@ def _unsigned(deployment: Deployment, proven: set[Artifact]) -> _Found:
                 yield Kind.NOT_CHECKED, f"the signatures of {artifact} were not read"
         elif artifact.problem is not None or not artifact.signatures:
             yield Kind.UNSIGNED, f"{artifact}: {artifact.problem or reasons.SIGNATURE_MISSING}"
+        elif deployment.checks_reviews and artifact.commit is None and artifact.artifact not in proven:
+            yield Kind.NOT_CHECKED, f"no provenance ties {artifact} to the reviewed commits"
 
 
 def _two_roles(deployment: Deployment, sign_offs: Sequence[AuditRecord], persons: Persons) -> _Found:

@@ -58,7 +58,7 @@ class Recheck:
 
 
 def recheck_commits(deployments: Iterable[Deployment], clones: Sequence[Clone]) -> Recheck:
-    """Compare first parents, tags, authors, and the commits that were built with the clones."""
+    """Compare commits, tags, authors, and the commits that were built with the clones."""
     result = Recheck()
     for deployment in deployments:
         revision = deployment.revision
@@ -75,9 +75,17 @@ def recheck_commits(deployments: Iterable[Deployment], clones: Sequence[Clone]) 
 
 def _range(deployment: Deployment, revision: str, clone: Clone) -> Iterator[str]:
     listed, base, since = [commit.id for commit in deployment.commits], deployment.base, deployment.since
+    has_all_parents = all(commit.parents is not None for commit in deployment.commits)
     if listed:
         commits = clone.between(base, revision) if base and clone.has(base) else {}
-        if _first_parents(commits, revision) != listed:
+        if has_all_parents:
+            are_same = all(
+                each.id in commits and commits[each.id].parents == each.parents for each in deployment.commits
+            )
+        else:
+            line = _first_parents(commits, revision)
+            are_same = set(line) <= set(listed) <= commits.keys()
+        if not are_same:
             yield f"the records list other commits from {short(base)} to {short(revision)} than the clone has"
             return
         yield from _authors(deployment.commits, commits)
@@ -87,7 +95,11 @@ def _range(deployment: Deployment, revision: str, clone: Clone) -> Iterator[str]
     is_dropped = since in deployment.dropped
     if not clone.has(since):
         yield from () if is_dropped else [f"the clone lacks {since}, where the commits begin"]
-    elif unlisted := [each for each in _first_parents(clone.between(since, revision), revision) if each not in listed]:
+        return
+    added = clone.between(since, revision)
+    if unlisted := [
+        each for each in (added if has_all_parents else _first_parents(added, revision)) if each not in listed
+    ]:
         yield f"the records leave out {join_names(map(short, unlisted))}"
     elif not is_dropped and clone.between(revision, since):
         yield f"{short(since)}, where the commits begin, is not in the history of {short(revision)}"
@@ -106,12 +118,14 @@ def _authors(listed: Sequence[Commit], commits: Mapping[str, GitCommit]) -> Iter
     seen = {commit.id for commit in listed}
     for commit in reversed(listed):
         pull, own = commit.merge.pull_request, commits[commit.id]
-        merged = [name for each in _reach(commits, own.parents[1:], seen) for name in each.addresses]
+        unlisted = own.parents[1:] if commit.parents is None else ()
+        merged = [name for each in _reach(commits, unlisted, seen) for name in each.addresses]
         # Whoever presses the button is the author of a merge commit.
         addresses = merged if pull and own.parents[1:] else [*own.addresses, *merged]
         named = {name.rpartition("<")[2].removesuffix(">").casefold() for name in authors_in([commit.merge])}
         unnamed = [each for each in dict.fromkeys(addresses) if each.casefold() not in named]
-        may_be_squashed = pull and not commit.merge.commits[1:] and own.parents[1:] != (pull.head,)
+        is_alone = not commit.merge.commits[1:] and not (commit.parents is not None and commit.merge.authors)
+        may_be_squashed = pull and is_alone and own.parents[1:] != (pull.head,)
         if may_be_squashed:
             # The server chooses the address of a squashed commit, so it need not occur in the pull request.
             unnamed = [each for each in unnamed if any(BUILT_IN.same(each, name) for name in commit.reviewers)]

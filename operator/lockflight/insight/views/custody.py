@@ -41,7 +41,7 @@ def commit_row(commit: Commit, *, whole_id: bool = False) -> tuple[str, ...]:
     pull = commit.merge.pull_request
     return (
         commit.id if whole_id else short(commit.id),
-        f"#{pull.number}" if pull else "direct push",
+        f"#{pull.number}" if pull else "merge" if commit.merge.clean else "direct push",
         ", ".join(commit.authors),
         commit.review.value,
         ", ".join(commit.reviewers),

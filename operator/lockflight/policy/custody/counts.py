@@ -13,7 +13,7 @@ from lockflight.policy.terms.rights import Rights
 
 
 def count_reviews(ranges: Sequence[ReviewedRange]) -> ReviewCounts:
-    """All ranges end at the same commit, so the longest has the others in it. Without any, nothing is known."""
+    """All ranges end at the same commit, so the longest stands for them. Without any, nothing is known."""
     longest = max(ranges, key=lambda each: each.commits, default=None)
     states = {commit: found.state for each in ranges for found in each.exceptions for commit in found.commits}
     exempt = sum(state is ReviewState.EXEMPT for state in states.values())

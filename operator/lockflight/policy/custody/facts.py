@@ -9,8 +9,8 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.approvals.evidence import counted_waivers, required_evidence
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.source.origin import commit_of, origin_of
+from lockflight.policy.source.rules import review_branches
 from lockflight.policy.terms.git_links import repository_name
-from lockflight.policy.terms.git_refs import listed_branches
 from lockflight.policy.terms.rights import Rights
 
 NOT_READ: Final = (reasons.SIGNATURES_NOT_READ, reasons.SIGNATURES_UNREADABLE)
@@ -30,7 +30,7 @@ def custody_facts(release: Release, snapshot: Snapshot) -> dict[str, Any]:
     entry = snapshot.effective.spec.entry if snapshot.effective else None
     if entry is not None and entry.reviews is not None:
         rule = entry.reviews.with_fields(starting_commits=None)
-        facts["reviewRule"] = {**rule.dump(), "branches": list(listed_branches(entry))}
+        facts["reviewRule"] = {**rule.dump(), "branches": list(review_branches(entry))}
     counted = evidence_waivers(release, snapshot.effective.spec, snapshot.rights) if snapshot.effective else []
     facts["uncountedWaivers"] = [
         index

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from lockflight.api.environment import Entry
-from lockflight.api.reviews import Reviews
+from lockflight.api.reviews import DEFAULT_REVIEW_BRANCHES, Reviews
 from lockflight.policy.terms.git_links import is_among_repositories
 from lockflight.policy.terms.git_refs import is_covered, listed_branches
 
@@ -41,6 +41,14 @@ def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> 
     inherited = {name.casefold() for name in base.exempt or ()}
     if others := [name for name in own.exempt or () if name.casefold() not in inherited]:
         refuse("entry.reviews.exempt", ", ".join(others), "accounts that the baseline exempts")
+    # Fewer branches are no stricter: a direct push to a branch that is left out needs only a later pull request.
+    branches = DEFAULT_REVIEW_BRANCHES if base.branches is None else base.branches
+    if own.branches is not None and set(own.branches) != set(branches):
+        refuse("entry.reviews.branches", list(own.branches), f"{list(branches)}, as the baseline says")
+    if own.accept_suggestions and not base.accept_suggestions:
+        refuse("entry.reviews.acceptSuggestions", "true", "false, as the baseline says")
+    if files := [path for path in own.version_files or () if path not in (base.version_files or ())]:
+        refuse("entry.reviews.versionFiles", ", ".join(files), "files that the baseline lists")
     starts = {each.application: each for each in (*(own.starting_commits or ()), *(base.starting_commits or ()))}
     for each in own.starting_commits or ():
         if each != starts[each.application]:
@@ -49,6 +57,9 @@ def merge_reviews(own: Reviews | None, base: Reviews | None, refuse: Refuse) -> 
     return Reviews(
         count=max(filter(None, (own.count, base.count)), default=None),
         exempt=base.exempt if own.exempt is None or others else own.exempt,
+        branches=base.branches,
+        accept_suggestions=None if own.accept_suggestions is False else base.accept_suggestions,
+        version_files=base.version_files if own.version_files is None or files else own.version_files,
         starting_commits=tuple(starts.values()) or None,
     )
 

@@ -6,7 +6,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.evidence import PULL_REQUEST
 from lockflight.api.promotion import Outcome, WaitingFor
-from lockflight.api.reviews import GapCause, ReviewedRange
+from lockflight.api.reviews import MAX_WAIVED_COMMITS, GapCause, ReviewedRange, ReviewState
 from lockflight.policy.approvals.evidence import ignored_waivers
 from lockflight.policy.snapshot import GateInput
 from lockflight.policy.source.claims import refuse_claims
@@ -45,7 +45,9 @@ def _judge(inputs: GateInput, now: datetime) -> Verdict:
     gaps = {each.gap: each for each in ranges if each.has_open_gap}
     if judged := gaps.get(GapCause.DIVERGED):
         advice = "build a new version that contains it, or a Hotfix of what runs"
-        return _waivable(waiting(reasons.HISTORY_DIVERGED, f"{describe_gap(judged)}: {advice}"), inputs, judged, now)
+        unreviewed = f"; also, {describe_exceptions(judged.unreviewed)}" if judged.unreviewed else ""
+        message = f"{describe_gap(judged)}: {advice}{unreviewed}"
+        return _waivable(waiting(reasons.HISTORY_DIVERGED, message), inputs, judged, now)
     if GapCause.NO_START in gaps:
         return waiting(
             reasons.STARTING_COMMIT_MISSING,
@@ -66,6 +68,17 @@ def _judge(inputs: GateInput, now: datetime) -> Verdict:
     return passed("; ".join(map(describe_range, ranges)))
 
 
+def _commits_option(judged: ReviewedRange) -> str:
+    """One commit stands for its pull request. Waived ones are named again, since a waiver replaces its giver's last."""
+    commits = [
+        commit[:12]
+        for each in judged.exceptions
+        if each.state is not ReviewState.EXEMPT
+        for commit in (each.commits if each.pull_request is None else each.commits[:1])
+    ]
+    return "" if len(commits) > MAX_WAIVED_COMMITS else f" --commits {','.join(commits) or 'none'}"
+
+
 def _waivable(closed: Verdict, inputs: GateInput, judged: ReviewedRange, now: datetime) -> Verdict:
     """The verdict with the command that waives it."""
     s, spec, release = inputs.snapshot, inputs.effective.spec, inputs.release.metadata.name
@@ -75,8 +88,8 @@ def _waivable(closed: Verdict, inputs: GateInput, judged: ReviewedRange, now: da
     return waiting(
         closed.reason,
         f"{closed.message}; {condition}somebody who is no author can waive it: lockflight -n {s.stack} attest "
-        f"{release} --type {PULL_REQUEST} --result NotApplicable --since {judged.since} --role ROLE --reason WHY"
-        + (f"; not counted: {ignored}" if ignored else ""),
+        f"{release} --type {PULL_REQUEST} --result NotApplicable --since {judged.since}{_commits_option(judged)} "
+        "--role ROLE --reason WHY" + (f"; not counted: {ignored}" if ignored else ""),
         # No event announces that somebody has gained the right to waive.
         retry_at=now + RECHECK_INTERVAL if ignored else None,
         waiting_for=[WaitingFor(who="somebody who may waive", what=f"a waiver of {PULL_REQUEST} for {release}")],

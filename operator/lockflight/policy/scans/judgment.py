@@ -153,24 +153,39 @@ def judge(  # noqa: PLR0913
     oldest = at - parse_duration(rule.max_age)
     blocking = findings_of(scanned).at_least(rule.fail_on)
     waivers, ignored, waived = [], [], set[str]()
-    for owner in _with_bases(release, siblings):
-        for entry, waiver in _standing_waivers(owner, rights):
-            names = tuple(name for name in waiver.findings if name in blocking.named)
-            objection = (
-                _expiry(waiver, at, now)
-                or waiver_objection(waiver.by, owner, rights.persons)
-                or waiver_objection(waiver.by, release, rights.persons)
-                or _right_to_waive(release, entry).objection(rights)
-            )
-            waived.update(() if objection else waiver.findings)
-            if names and objection:
-                ignored.append(f"{waiver.by} {objection}")
-            elif names:
-                waivers.append(waiver.with_fields(findings=names))
-                blocking = blocking.without(names)
+    for owner, entry, waiver in _waivers_for(release, siblings, rights):
+        names = tuple(name for name in waiver.findings if name in blocking.named)
+        objection = (
+            _expiry(waiver, at, now)
+            or waiver_objection(waiver.by, owner, rights.persons)
+            or waiver_objection(waiver.by, release, rights.persons)
+            or _right_to_waive(release, entry).objection(rights)
+        )
+        waived.update(() if objection else waiver.findings)
+        if names and objection:
+            ignored.append(f"{waiver.by} {objection}")
+        elif names:
+            waivers.append(waiver.with_fields(findings=names))
+            blocking = blocking.without(names)
     scanned = _with_doubts(scanned, release, rule, waived)
     unscanned = tuple(image for image in scanned if image.scanned_at is None or image.scanned_at <= oldest)
     return Judgment(rule, scanned, unscanned, blocking, tuple(waivers), tuple(dict.fromkeys(ignored)))
+
+
+def _waivers_for(
+    release: Release, siblings: Mapping[str, Release], rights: Rights
+) -> Iterator[tuple[Release, EvidenceWord, Waiver]]:
+    """Those of the release and its bases, then those that others have for the whole application, with their owners."""
+    own = {each.metadata.name: each for each in _with_bases(release, siblings)}
+    for owner in own.values():
+        yield from ((owner, entry, waiver) for entry, waiver in _standing_waivers(owner, rights))
+    withdrawals = [e for each in own.values() for e in each.status.evidence if e.result == "Withdrawn" and e.findings]
+    for owner in (each for name, each in sorted(siblings.items()) if name not in own):
+        for entry, waiver in _standing_waivers(owner, rights):
+            by_giver = (each for each in withdrawals if is_among(waiver.by, [each.by or ""], rights.persons))
+            withdrawn = {name for each in by_giver for name in each.findings or ()}
+            if entry.all_releases and (names := tuple(name for name in waiver.findings if name not in withdrawn)):
+                yield owner, entry, waiver.with_fields(findings=names)
 
 
 def _with_bases(release: Release, siblings: Mapping[str, Release]) -> Iterable[Release]:
@@ -193,7 +208,8 @@ def _standing_waivers(release: Release, rights: Rights) -> Iterator[tuple[Eviden
         replaced = {name for each in later for name in each.findings or ()}
         names = tuple(name for name in entry.findings or () if name not in replaced)
         if entry.result == "NotApplicable" and names and by and entry.until and entry.role and entry.reason:
-            yield entry, Waiver(findings=names, until=entry.until, by=by, role=entry.role, reason=entry.reason)
+            waiver = Waiver(findings=names, until=entry.until, by=by, role=entry.role, reason=entry.reason)
+            yield entry, waiver.with_fields(release=release.metadata.name) if entry.all_releases else waiver
 
 
 def _expiry(waiver: Waiver, at: datetime, now: datetime) -> str | None:
@@ -216,10 +232,11 @@ def questions(release: Release, siblings: Mapping[str, Release]) -> Iterator[Que
     for scan in scans.values():
         if scan.by:
             yield from _right_to_attest(release, scan).questions
-    for owner in _with_bases(release, siblings):
-        for entry in owner.status.evidence:
-            if entry.until and entry.by:
-                yield from _right_to_waive(release, entry).questions
+    own = (entry for owner in _with_bases(release, siblings) for entry in owner.status.evidence)
+    shared = (entry for owner in siblings.values() for entry in owner.status.evidence if entry.all_releases)
+    for entry in (*own, *shared):
+        if entry.until and entry.by:
+            yield from _right_to_waive(release, entry).questions
 
 
 def started_at(promotion: Promotion) -> datetime | None:

@@ -56,7 +56,8 @@ def summarize(environment: str, judgment: Judgment, running: Sequence[ScannedIma
 def describe_waiver(waiver: Waiver) -> str:
     """The findings, the end, who, and why."""
     names = listed(waiver.findings, 400)
-    return f"{names} until {format_utc(waiver.until)} by {waiver.by} as {waiver.role}: {waiver.reason}"
+    scope = f" for all releases (on {waiver.release})" if waiver.release else ""
+    return f"{names} until {format_utc(waiver.until)}{scope} by {waiver.by} as {waiver.role}: {waiver.reason}"
 
 
 def scan_rows(change: ChangeRequest, stack: str | None = None) -> Iterator[tuple[str, str]]:

@@ -1,11 +1,20 @@
-"""Joins the readings of an application's releases into the first parents between two commits. See ADR 0252."""
+"""Joins the readings of an application's releases into the commits that one adds to another. See ADR 0252."""
 
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Final
 
-from lockflight.api.reviews import MAX_SOURCE_AUTHORS, GapCause, Merge, MergedPullRequest, SourceReading, SourceRequest
+from lockflight.api.reviews import (
+    MAX_SOURCE_AUTHORS,
+    GapCause,
+    Join,
+    Merge,
+    MergedPullRequest,
+    SourceReading,
+    SourceRequest,
+)
+from lockflight.policy.source.graph import Node, merges_of, nodes_in, walk
 
 _MAX_WITH_COMMIT_AUTHORS: Final = MAX_SOURCE_AUTHORS * 3 // 4
 """The rest is kept for the accounts that the server vouches for."""
@@ -13,105 +22,142 @@ _MAX_WITH_COMMIT_AUTHORS: Final = MAX_SOURCE_AUTHORS * 3 // 4
 
 @dataclass(frozen=True, slots=True)
 class Chain:
-    """The commits after ``base`` up to ``revision``. With a gap, these are not all that ``since`` lacks."""
+    """The commits that ``revision`` adds to ``since``. With a gap, these may not be all."""
 
     revision: str
     since: str
     base: str
+    """Where the first parents end."""
     merges: tuple[Merge, ...] = ()
-    """Newest first."""
+    """Each before its parents."""
     gap: GapCause | None = None
     readings: tuple[SourceReading, ...] = ()
     """Those that were joined, the release's own first."""
+    dropped: tuple[str, ...] = ()
+    """Commits of ``since`` that the revision lacks."""
 
     @property
     def commits(self) -> tuple[str, ...]:
-        """As ``git rev-list --first-parent BASE..REVISION`` lists them."""
+        """Those of ``git rev-list SINCE..REVISION``."""
         return tuple(commit for merge in self.merges for commit in merge.commits)
 
 
-class _Place(NamedTuple):
-    """Where a commit was read."""
+@dataclass(slots=True)
+class _Commits:
+    """What some readings have of each commit, and which of them has it."""
 
-    merge: Merge
-    parent: str
-    """The first parent of the merge's oldest commit."""
-    reading: SourceReading
+    nodes: dict[str, Node] = field(default_factory=dict)
+    readings: dict[str, SourceReading] = field(default_factory=dict)
+
+    def parents_of(self, commit: str) -> tuple[str, ...] | None:
+        return self.nodes[commit].parents if commit in self.nodes else None
 
 
 class History:
-    """What is known of the first parents of a release. ``others`` are the readings of the same application."""
+    """What is known of the commits of a release. ``others`` are the readings of the same application.
+
+    Earlier versions of Lockflight stored only first parents. Their readings are joined only with each other.
+    """
 
     def __init__(self, reading: SourceReading, others: Iterable[SourceReading] = ()) -> None:
         self._reading = reading
-        # A fork has the same commits, and its own reviewers.
-        self._others = [each for each in others if _repository(each) == _repository(reading)]
+        self._others = of_same_repository(reading, others)
+
+    def join(self, since: str) -> Join | None:
+        """What the connector has last found about the revision and ``since``."""
+        return next((each for each in reversed(self._reading.joins) if each.since == since), None)
 
     def chain(self, since: str) -> Chain:
         """The commits that the release adds to ``since``."""
-        reading = self._reading
-        join = next((each for each in reading.joins if each.since == since), None)
-        base = join.base if join else since
-        places = self._places_after(base)
+        reading, join, found = self._reading, self.join(since), self._after(since)
+        merges = merges_of(found[0], found[1].nodes) if found else ()
         # Until the release itself names all authors, some of them could still decide on it.
-        if places is None or missing_authors(reading, [place.merge for place in places]):
+        if found is None or missing_authors(reading, merges):
             return Chain(reading.revision, since, reading.revision, gap=GapCause.UNREAD)
-        joined = {id(each): each for each in (reading, *(place.reading for place in places))}
-        gap = GapCause(join.gap) if join and join.gap else None
-        return Chain(reading.revision, since, base, tuple(p.merge for p in places), gap, tuple(joined.values()))
+        joined = tuple({id(each): each for each in (reading, *map(found[1].readings.__getitem__, found[0]))}.values())
+        if join is None:
+            return Chain(reading.revision, since, since, merges, None, joined)
+        gap = GapCause(join.gap) if join.gap else None
+        return Chain(reading.revision, since, join.base, merges, gap, joined, join.dropped or ())
 
     def merges_after(self, base: str) -> tuple[Merge, ...] | None:
-        """The merges between ``base`` and the release, newest first. None unless all of them are known."""
-        places = self._places_after(base)
-        return None if places is None else tuple(place.merge for place in places)
+        """The merges that the release adds to ``base``, each before its parents. None unless all of them are known."""
+        found = self._after(base)
+        return merges_of(found[0], found[1].nodes) if found else None
 
     def reaches(self, commit: str) -> bool:
-        """Whether the server has confirmed that the commit is in the history of the release."""
-        is_joined = any(join.since == commit and join.gap is None for join in self._reading.joins)
-        return is_joined or self._places_after(commit) is not None
+        """Whether the server has confirmed that the commit is a first parent of the release, or one that it follows."""
+        if (join := self.join(commit)) is not None and join.gap is None and not join.dropped:
+            return True
+
+        def before(each: str) -> tuple[str, ...] | None:
+            node = self._node(each)
+            return node and ((node.merge.onto,) if node.merge.onto else node.parents[:1])
+
+        return commit in walk(self._reading.revision, before, {commit})[1]
 
     def knows(self, commit: str) -> bool:
         """Whether the commit needs no reading. Servers list pull requests late, so each release asks about the rest."""
-        place = self._places.get(commit)
-        return place is not None and (place.reading is self._reading or place.merge.pull_request is not None)
+        merge = self.stored(commit)
+        return merge is not None and (merge.pull_request is not None or self.has_read(commit))
+
+    def has_read(self, commit: str) -> bool:
+        """Whether the release's own reading has the commit with all of its parents."""
+        return self._commits[True].readings.get(commit) is self._reading
+
+    def stored(self, commit: str) -> Merge | None:
+        """What any reading with all parents has about the commit."""
+        node = self._commits[True].nodes.get(commit)
+        return node.merge if node else None
 
     @property
     def last_pull_request(self) -> MergedPullRequest | None:
         """The one that the server has merged as the revision."""
-        place = self._places.get(self._reading.revision)
-        pull = place.merge.pull_request if place and place.merge.commits[0] == self._reading.revision else None
+        node = self._node(self._reading.revision)
+        pull = node.merge.pull_request if node and node.merge.commits[0] == self._reading.revision else None
         return pull if pull and not pull.merged_by_hand else None
 
-    def _places_after(self, base: str) -> list[_Place] | None:
-        found: list[_Place] = []
-        commit = self._reading.revision
-        while commit != base:
-            if commit not in self._places or len(found) > len(self._places):
-                return None
-            merge, parent, reading = self._places[commit]
-            commits = merge.commits[merge.commits.index(commit) :]
-            if commits != merge.commits and merge.pull_request is not None:
-                # Nobody has reviewed the state in the middle of a rebase.
-                merge = merge.with_fields(pull_request=merge.pull_request.with_fields(merged_by_hand=True))
-            if base in commits:
-                commits, parent = commits[: commits.index(base)], base
-            found.append(
-                _Place(merge if commits == merge.commits else merge.with_fields(commits=commits), parent, reading)
-            )
-            commit = parent
-        return found
+    def _node(self, commit: str) -> Node | None:
+        return self._commits[True].nodes.get(commit) or self._commits[False].nodes.get(commit)
+
+    def _after(self, since: str) -> tuple[list[str], _Commits] | None:
+        join = self.join(since)
+        ends = {since} if join is None else set(join.bases or (join.base,))
+        formats = {each.bases is not None for each in ([join] if join else self._reading.joins)} or {True}
+        for has_all_parents in sorted(formats, reverse=True):
+            known = self._commits[has_all_parents]
+            commits, reached = walk(self._reading.revision, known.parents_of, ends)
+            if ends.issuperset(reached) and (join is not None or self._needs_no_join(commits, known)):
+                return commits, known
+        return None
+
+    def _needs_no_join(self, commits: Sequence[str], known: _Commits) -> bool:
+        """For commits whose paths all end at one. Other releases may not have asked where merged ones entered."""
+        nodes = [known.nodes[commit] for commit in commits]
+        has_merges = any(node.parents[1:] or node.merge.onto for node in nodes)
+        return all(node.parents for node in nodes) and (not has_merges or all(map(self.has_read, commits)))
 
     @cached_property
-    def _places(self) -> dict[str, _Place]:
-        """By commit. The release's own reading comes first."""
-        places: dict[str, _Place] = {}
+    def _commits(self) -> Mapping[bool, _Commits]:
+        """By whether they have all parents. The release's own reading comes first, then one with a pull request."""
+        commits = {True: _Commits(), False: _Commits()}
         for reading in (self._reading, *self._others):
-            for each in reading.ranges:
-                parents = (*(merge.commits[0] for merge in each.merges[1:]), each.base)
-                for merge, parent in zip(each.merges, parents, strict=True):
-                    for commit in merge.commits:
-                        places.setdefault(commit, _Place(merge, parent, reading))
-        return places
+            for commit, node in nodes_in(reading.ranges):
+                known = commits[node.merge.parents is not None]
+                earlier = known.nodes.get(commit)
+                if earlier is None or (known.readings[commit] is not self._reading and _tells_more(node, earlier)):
+                    known.nodes[commit], known.readings[commit] = node, reading
+        return commits
+
+
+def _tells_more(node: Node, other: Node) -> bool:
+    has_all_parents = node.merge.parents is not None
+    return has_all_parents and node.merge.pull_request is not None and other.merge.pull_request is None
+
+
+def of_same_repository(reading: SourceReading, others: Iterable[SourceReading]) -> list[SourceReading]:
+    """A fork has the same commits, and its own reviewers."""
+    return [each for each in others if _repository(each) == _repository(reading)]
 
 
 def is_answered(request: SourceRequest, reading: SourceReading | None, others: Iterable[SourceReading]) -> bool:
@@ -132,6 +178,8 @@ def authors_in(merges: Iterable[Merge]) -> Iterator[str]:
                 yield account
         if pull is not None:
             yield from (pull.opener, *(pull.pushers or ()))
+        if merge.pusher is not None:
+            yield merge.pusher
 
 
 def missing_authors(reading: SourceReading, merges: Sequence[Merge]) -> list[str]:

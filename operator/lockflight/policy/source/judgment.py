@@ -1,12 +1,13 @@
 """The commits between what runs and a release, judged by ``entry.reviews``: exceptions, waivers, and gaps."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
 from lockflight.api.auditrecord import AuditAction, AuditSubject
 from lockflight.api.common import Tier
+from lockflight.api.environment import Entry
 from lockflight.api.evidence import PULL_REQUEST, EvidenceWord
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
@@ -15,12 +16,12 @@ from lockflight.policy.approvals.evidence import counted_waivers
 from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
-from lockflight.policy.source.approval import judge_merge
 from lockflight.policy.source.chain import Chain, History
+from lockflight.policy.source.commits import JudgedCommit, judge_commits
 from lockflight.policy.source.origin import Releases, Start, claimed_commit, running_commits, source_of, starts_in
+from lockflight.policy.source.rules import review_branches
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.git_links import repository_name
-from lockflight.policy.terms.git_refs import listed_branches
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
 
@@ -94,25 +95,29 @@ class _Judge:
             else:
                 chain = _first_in_history(history, start)
                 yield (
-                    judged.with_fields(**self._findings(history, chain, entry.reviews, listed_branches(entry))),
+                    judged.with_fields(**self._findings(history, chain, entry.reviews, entry)),
                     chain.readings,
                 )
 
-    def _findings(self, history: History, chain: Chain, rule: Reviews, branches: Sequence[str]) -> dict[str, Any]:
-        waived_by = {commit: waiver.by for waiver in self.waivers for commit in _covered_by(waiver, history, chain)}
-        exceptions: dict[tuple[int | None, str | None], ReviewException] = {}
-        for merge in chain.merges:
-            verdict = judge_merge(merge, rule, branches, self.persons)
-            if verdict.state is ReviewState.REVIEWED:
+    def _findings(self, history: History, chain: Chain, rule: Reviews, entry: Entry) -> dict[str, Any]:
+        # A reading with only first parents keeps its verdict.
+        has_all_parents = all(merge.parents is not None for merge in chain.merges)
+        judged = judge_commits(chain.merges, rule, review_branches(entry, with_default=has_all_parents), self.persons)
+        waived_by = {commit: each.by for each in self.waivers for commit in _covered_by(each, history, judged)}
+        exceptions: dict[ReviewException, list[str]] = {}
+        for commit, each in judged.items():
+            if each.verdict.state is ReviewState.REVIEWED:
                 continue
-            number = merge.pull_request.number if merge.pull_request else None
-            waiver = waived_by.get(merge.commits[-1]) if verdict.state is ReviewState.UNREVIEWED else None
-            state = ReviewState.WAIVED if waiver else verdict.state
-            empty = ReviewException(
-                commits=(), pull_request=number, state=state, problem=verdict.problem, waived_by=waiver
+            pull = each.through.pull_request
+            waiver = waived_by.get(commit) if each.verdict.state is ReviewState.UNREVIEWED else None
+            exception = ReviewException(
+                commits=(),
+                pull_request=pull.number if pull else None,
+                state=ReviewState.WAIVED if waiver else each.verdict.state,
+                problem=each.verdict.problem,
+                waived_by=waiver,
             )
-            known = exceptions.get((number, waiver), empty)
-            exceptions[number, waiver] = known.with_fields(commits=(*known.commits, *merge.commits))
+            exceptions.setdefault(exception, []).append(commit)
         # What has not been read yet has authors whom nobody knows, so it cannot be waived.
         is_waivable = chain.gap in (GapCause.DIVERGED, GapCause.TOO_LONG)
         return {
@@ -123,8 +128,9 @@ class _Judge:
                 (each.by for each in self.waivers if is_waivable and each.since == chain.since), None
             ),
             "commits": len(chain.commits),
-            "pull_requests": sum(merge.pull_request is not None for merge in chain.merges),
-            "exceptions": tuple(exceptions.values()),
+            "pull_requests": len({merge.pull_request.number for merge in chain.merges if merge.pull_request}),
+            "exceptions": tuple(each.with_fields(commits=tuple(commits)) for each, commits in exceptions.items()),
+            "dropped": chain.dropped or None,
         }
 
 
@@ -133,12 +139,19 @@ def _first_in_history(history: History, start: Start) -> Chain:
     return next((chain for chain in chains if chain.gap is not GapCause.DIVERGED), chains[0])
 
 
-def _covered_by(waiver: EvidenceWord, history: History, chain: Chain) -> Sequence[str]:
-    """The commits that the waiver's author could see: those after ``since``, and no others."""
-    if waiver.since == chain.since:
-        return chain.commits
+def _covered_by(waiver: EvidenceWord, history: History, judged: Mapping[str, JudgedCommit]) -> list[str]:
+    """The commits that the waiver's author has seen: those after ``since`` that it names, and no others."""
     merges = history.merges_after(waiver.since) if waiver.since else None
-    return [commit for merge in merges or () for commit in merge.commits]
+    seen = [commit for merge in merges or () for commit in merge.commits if commit in judged]
+    if waiver.commits is None:
+        return seen
+    named = {commit for commit in seen if commit.startswith(waiver.commits)}
+    pulls = {pull.number for commit in named if (pull := judged[commit].through.pull_request)}
+    return [
+        commit
+        for commit in seen
+        if commit in named or ((pull := judged[commit].through.pull_request) and pull.number in pulls)
+    ]
 
 
 def _judge_snapshot(s: Snapshot) -> Iterator[tuple[ReviewedRange, Sequence[SourceReading]]]:

@@ -39,6 +39,7 @@ def describe_range(judged: ReviewedRange) -> str:
     waiver = f" (waived by {judged.gap_waived_by})" if judged.gap_waived_by else ""
     parts = [f"{describe_gap(judged)}{waiver}"] if judged.gap else []
     parts += [describe_exceptions(sorted(judged.exceptions, key=lambda each: each.waived_by is None))]
+    parts += [f"it drops {_name_commits(judged.dropped)}"] if judged.dropped else []
     since = (judged.since or "")[:12]
     if not judged.commits:
         return "; ".join(filter(None, parts)) or f"no commits since {since}"
@@ -47,12 +48,15 @@ def describe_range(judged: ReviewedRange) -> str:
 
 
 def _describe_exception(exception: ReviewException) -> str:
-    commits = exception.commits
-    name = f"pull request {exception.pull_request}"
-    if exception.pull_request is None:
-        more = f" and {len(commits) - _MAX_LISTED} more" if commits[_MAX_LISTED:] else ""
-        name = f"commit{'s' if commits[1:] else ''} {' '.join(each[:12] for each in commits[:_MAX_LISTED])}{more}"
+    name = (
+        _name_commits(exception.commits) if exception.pull_request is None else f"pull request {exception.pull_request}"
+    )
     return f"{name} {exception.problem}" + (f" (waived by {exception.waived_by})" if exception.waived_by else "")
+
+
+def _name_commits(commits: Sequence[str]) -> str:
+    more = f" and {len(commits) - _MAX_LISTED} more" if commits[_MAX_LISTED:] else ""
+    return f"commit{'s' if commits[1:] else ''} {' '.join(each[:12] for each in commits[:_MAX_LISTED])}{more}"
 
 
 def _count(number: int, noun: str) -> str:

@@ -1,0 +1,57 @@
+"""Whether a release lacks what runs because it is from another branch, and not because of a force push."""
+
+from collections.abc import Mapping, Sequence
+
+from lockflight.api.reviews import SourceReading, branch_ref
+from lockflight.connector.commit_reading import Questions
+from lockflight.policy.source.graph import first_parent_line
+from lockflight.policy.terms.git_refs import is_pattern, matches_branch
+from lockflight.ports.git_servers import Commit
+
+
+def branches_of(reading: SourceReading) -> list[str]:
+    """Those that the server has confirmed for its revision."""
+    return [ref.removeprefix(branch_ref("")) for ref in reading.refs if ref.startswith(branch_ref(""))]
+
+
+async def is_branching(
+    questions: Questions,
+    reading: SourceReading,
+    others: Sequence[SourceReading],
+    since: str,
+    dropped: Mapping[str, Commit],
+) -> bool:
+    """``dropped`` are the commits of ``since`` that the revision lacks. Raises PortError."""
+    server, repository, counted = questions.server, questions.repository, questions.request.branches
+    for branch in branches_of(reading):
+        released = {each.revision for each in others if each.revision in dropped and branch in branches_of(each)}
+        for commit in released:
+            if not await server.contains(repository, branch, commit):
+                return False
+    earlier = (branch for each in others if each.revision == since for branch in branches_of(each))
+    candidates = (*earlier, *branches_of(reading), *(each for each in counted if not is_pattern(each)))
+    for branch in dict.fromkeys(candidates):
+        if matches_branch(branch, counted) and await server.contains(repository, branch, since):
+            bases = await server.merge_bases(repository, reading.revision, since)
+            return bool(bases) and all([await _is_whole(questions, base, since, dropped) for base in bases])
+    return False
+
+
+async def _is_whole(questions: Questions, base: str, since: str, dropped: Mapping[str, Commit]) -> bool:
+    """Whether the merge base is no state from the middle of a pull request, which nobody has reviewed."""
+    server, repository = questions.server, questions.repository
+    line = first_parent_line(since, lambda sha: dropped[sha].parents if sha in dropped else None)[0]
+    end = next(iter(dropped[line[-1]].parents), None)
+    if end == base:
+        # A rebase is only known by its newest commit.
+        for sha in reversed(line):
+            if (pull := await server.pull_request(repository, dropped[sha])) is not None:
+                return base not in pull.commits
+        return True
+    for child in (dropped[sha] for sha in line if base in dropped[sha].parents[1:]):
+        if (pull := await server.pull_request(repository, child)) and pull.head == base and pull.is_merged_unchanged:
+            return True
+    if end is None or (commit := (await server.between(repository, end, base)).get(base)) is None:
+        return False
+    pull = await server.pull_request(repository, commit)
+    return pull is not None and matches_branch(pull.base_branch, questions.request.branches)

@@ -1,0 +1,287 @@
+"""Finds out how each commit of a range came to its branch. It asks the server only about those that may be merges."""
+
+from collections import defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Final, TypeVar
+
+from lockflight.api.reviews import (
+    MAX_PEOPLE,
+    MAX_REFS,
+    CodeReview,
+    Merge,
+    MergedPullRequest,
+    SourceReading,
+    SourceRequest,
+)
+from lockflight.policy.source.approval import is_exempt_author
+from lockflight.policy.source.chain import History
+from lockflight.policy.source.graph import first_parent_line, walk
+from lockflight.policy.terms.git_refs import is_pattern, matches_branch
+from lockflight.ports.errors import BusyError, GoneError, PortError
+from lockflight.ports.git_servers import (
+    Author,
+    Commit,
+    GitServer,
+    PullRequest,
+    Repository,
+    TooLongError,
+    UnprocessableError,
+)
+from lockflight.ports.tickets import LoginError
+
+_MAX_NAME: Final = 150
+NOT_MERGED: Final = "0" * 40
+"""Stands for the merge commit of an open pull request."""
+_T = TypeVar("_T")
+
+
+class LastingError(TooLongError):
+    """The server answers, but not this question. Like a list that is too long, that is a fact to store."""
+
+
+class Questions:
+    """Tells an error that will pass from one that lasts."""
+
+    def __init__(self, server: GitServer, repository: Repository, request: SourceRequest, *, gives_up: bool) -> None:
+        """Without ``gives_up``, an error lasts only if the server says so."""
+        self.server, self.repository, self.request, self._gives_up = server, repository, request, gives_up
+
+    async def ask(self, question: Callable[[], Awaitable[_T]]) -> _T:
+        """Raises LastingError, and other PortErrors for what is worth another attempt."""
+        try:
+            return await question()
+        except PortError as error:
+            if not self._may_last(error):
+                raise
+        # If this fails too, the whole server is at fault.
+        await self.server.branch(self.repository, self.repository.default_branch)
+        try:
+            return await question()
+        except PortError as error:
+            if not self._may_last(error):
+                raise
+            raise LastingError(str(error)) from error
+
+    def _may_last(self, error: PortError) -> bool:
+        is_final = isinstance(error, (TooLongError, UnprocessableError))
+        return is_final or (self._gives_up and not isinstance(error, (BusyError, LoginError)))
+
+
+class CommitReader:
+    """Reads one range."""
+
+    def __init__(
+        self, questions: Questions, commits: Mapping[str, Commit], history: History, newest: PullRequest | None = None
+    ) -> None:
+        """``newest`` is the pull request of the revision, if the server cannot be asked about that."""
+        self._newest = newest
+        self._questions, self._commits, self._history = questions, commits, history
+        self._server, self._repository, self._request = questions.server, questions.repository, questions.request
+        self._to_ask = {self._request.revision}
+        """The others came in with a pull request from a branch where reviews do not count."""
+        self._branches: dict[str, set[str]] = defaultdict(set)
+        """By commit: the branches where reviews count that have it as a first parent."""
+        self._in_fast_forward: set[str] = set()
+        self._updates: set[str] = set()
+        self._pushers: dict[str, str] = {}
+
+    async def merges(self, since: str, own_branches: Sequence[str]) -> AsyncIterator[Merge]:
+        """What the history lacks, each before its parents. ``own_branches`` contain the revision."""
+        if any(commit.parents[1:] for commit in self._commits.values()):
+            for branch in self._request.branches:
+                if not is_pattern(branch) and branch not in own_branches:
+                    await self._follow_branch(branch, since)
+        done: set[str] = set()
+        for sha in walk(self._request.revision, partial(_parents, self._commits))[0]:
+            if sha in done:
+                continue
+            is_asked = sha in self._to_ask and sha not in self._in_fast_forward
+            merge = self._stored(sha, is_asked=is_asked)
+            if merge is None:
+                merge = await self._ask(self._commits[sha]) if is_asked else self._unasked(self._commits[sha])
+                yield merge
+            if merge.pull_request:
+                done.update(merge.commits[merge.commits.index(sha) :])
+            if is_asked:
+                self._follow_parents(merge, self._commits[sha])
+
+    def _stored(self, sha: str, *, is_asked: bool) -> Merge | None:
+        """Servers list pull requests late, and other releases may not have asked which branch a commit has entered."""
+        merge = self._history.stored(sha)
+        if merge is None or self._history.has_read(sha):
+            return merge
+        if merge.pull_request is not None:
+            return merge if not is_asked or matches_branch(merge.pull_request.branch, self._request.branches) else None
+        return None if is_asked or merge.problem or merge.branches or merge.pusher else merge
+
+    async def _follow_branch(self, branch: str, since: str) -> None:
+        async def commits_of_branch() -> tuple[str | None, Mapping[str, Commit]]:
+            head = await self._server.branch(self._repository, branch)
+            return head, await self._server.between(self._repository, since, head) if head else {}
+
+        try:
+            head, commits = await self._questions.ask(commits_of_branch)
+        except (LastingError, GoneError):
+            # Then the pull request that brings its commits has to review them.
+            return
+        if head is not None:
+            self._follow_line(head, commits, branch)
+
+    def _follow_line(self, head: str, commits: Mapping[str, Commit], branch: str) -> None:
+        for sha in first_parent_line(head, partial(_parents, commits))[0]:
+            self._to_ask.add(sha)
+            self._branches[sha].add(branch)
+
+    def _follow_parents(self, merge: Merge, commit: Commit) -> None:
+        """Note which of the older commits have to be asked about."""
+        pull = merge.pull_request
+        if pull is None:
+            self._to_ask.update(commit.parents[:1] if merge.problem else commit.parents)
+            return
+        self._to_ask.update([merge.onto] if merge.onto else (merge.parents or ())[:1])
+        if pull.source and matches_branch(pull.source, self._request.branches):
+            self._follow_line(pull.head, self._commits, pull.source)
+        elif merge.onto:
+            line = first_parent_line(commit.sha, partial(_parents, self._commits))[0]
+            self._in_fast_forward.update(line[: line.index(merge.onto)] if merge.onto in line else line)
+
+    def _unasked(self, commit: Commit) -> Merge:
+        pusher = self._pushers.get(commit.sha)
+        authors = names_of((*commit.authors, *([Author("", pusher)] if pusher else ())))
+        return Merge(
+            commits=(commit.sha,), parents=commit.parents, authors=authors, clean=commit.sha in self._updates or None
+        )
+
+    async def _ask(self, commit: Commit) -> Merge:
+        try:
+            return await self._questions.ask(partial(self._merge, commit))
+        except LastingError as error:
+            return self._unasked(commit).with_fields(problem=str(error)[:300])
+
+    async def _merge(self, commit: Commit) -> Merge:
+        """The merge that ends with the commit."""
+        is_given = self._newest is not None and commit.sha == self._request.revision
+        pull = self._newest if is_given else await self._server.pull_request(self._repository, commit)
+        if pull is None or pull.base_repository_id != self._repository.id or pull.merge_commit != commit.sha:
+            return await self._pushed(commit)
+        line: list[Commit] = []
+        while (sha := line[-1].parents[0] if line else commit.sha) in self._commits and sha in pull.commits:
+            line.append(self._commits[sha])
+            if not line[-1].parents:
+                break
+        line = line or [commit]
+        is_from_review_branch = matches_branch(pull.head_branch, self._request.branches)
+        has_merges = any(each.parents[1:] for each in line)
+        # The commits of such a fast-forward have histories of their own.
+        is_split = line[1:] and (has_merges or (is_from_review_branch and commit.sha == pull.head))
+        onto = next(iter(line[-1].parents), None) if is_split else None
+        own = line[:1] if is_split else line
+        # The author of a merge that the server has made is whoever pressed the button, often the reviewer.
+        is_by_server = pull.is_merged_unchanged and commit.sha != pull.head
+        names_authors = not is_by_server and (is_split or has_merges or not pull.is_merged_unchanged)
+        may_only_carry = is_from_review_branch or not pull.reviews or pull.head not in self._commits
+        is_clean = pull.is_clean_merge or (
+            (may_only_carry or pull.head in self._to_ask) and await self._is_clean(own[-1])
+        )
+        self._updates.update(pull.updates)
+        self._pushers.update(pull.earlier_pushers)
+        pushers = [Author("", account) for sha, account in pull.earlier_pushers.items() if sha == commit.sha]
+        return Merge(
+            commits=tuple(each.sha for each in own),
+            parents=own[-1].parents,
+            onto=onto,
+            authors=names_of((*(author for each in own for author in each.authors), *pushers)) if names_authors else (),
+            pull_request=_facts(pull),
+            branches=None if matches_branch(pull.base_branch, self._request.branches) else self._branches_of(commit),
+            clean=is_clean or None,
+        )
+
+    async def _pushed(self, commit: Commit) -> Merge:
+        merge = self._unasked(commit)
+        merge = merge.with_fields(branches=self._branches_of(commit), clean=await self._is_clean(commit) or None)
+        is_by_bots = merge.authors and all(is_exempt_author(name, self._request.exempt) for name in merge.authors)
+        pushed = await self._server.pushed_files(self._repository, commit) if is_by_bots else None
+        if pushed is None or any(len(path) > _MAX_NAME for path in pushed.paths):
+            return merge
+        return merge.with_fields(pusher=pushed.account[:_MAX_NAME], files=pushed.paths)
+
+    def _branches_of(self, commit: Commit) -> tuple[str, ...] | None:
+        return tuple(sorted(self._branches[commit.sha]))[:MAX_REFS] or None
+
+    async def _is_clean(self, commit: Commit) -> bool:
+        return bool(commit.parents[1:]) and await self._server.is_clean_merge(self._repository, commit)
+
+
+async def read_open(server: GitServer, repository: Repository, request: SourceRequest, number: int) -> list[Merge]:
+    """What a reading would get if the open pull request were merged now, each before its parents. Raises PortError."""
+    pull = await server.open_pull_request(repository, number)
+    tip = await server.branch(repository, pull.base_branch)
+    if tip is None:
+        msg = f"{repository.path} has no branch {pull.base_branch}"
+        raise GoneError(msg)
+    commits = {
+        NOT_MERGED: Commit(sha=NOT_MERGED, parents=(tip, pull.head)),
+        **await server.between(repository, tip, pull.head),
+    }
+    questions = Questions(server, repository, request.with_fields(revision=NOT_MERGED), gives_up=False)
+    history = History(SourceReading(repository=request.repository, revision=NOT_MERGED))
+    merged = replace(pull, merge_commit=NOT_MERGED, commits=(NOT_MERGED,), is_clean_merge=True)
+    return [each async for each in CommitReader(questions, commits, history, merged).merges(tip, [pull.base_branch])]
+
+
+def _parents(commits: Mapping[str, Commit], sha: str) -> Sequence[str] | None:
+    return commits[sha].parents if sha in commits else None
+
+
+def _facts(pull: PullRequest) -> MergedPullRequest:
+    """With the last decision of each account before the merge."""
+    latest = {review.account.casefold(): review for review in pull.reviews if review.at <= pull.merged_at}
+    reviews = tuple(
+        CodeReview(
+            by=review.account[:_MAX_NAME],
+            decision=review.decision.value,
+            at=review.at.replace(microsecond=0),
+            lacks_write_access=not review.can_write or None,
+            for_other_head=review.commit not in (None, pull.head) or None,
+            same_changes=review.is_for_same_changes or None,
+        )
+        for review in latest.values()
+        if review.account
+    )
+    earlier_pushers = [Author("", account) for account in pull.earlier_pushers.values()]
+    return MergedPullRequest(
+        number=pull.number,
+        branch=pull.base_branch[:320],
+        source=pull.head_branch[:320] if pull.head_branch else None,
+        head=pull.head,
+        merged_at=pull.merged_at.replace(microsecond=0),
+        merged_by_hand=not pull.is_merged_unchanged or None,
+        opener=pull.opener[:_MAX_NAME] or "(deleted)",
+        authors=names_of((*pull.authors, *earlier_pushers)),
+        co_authors=tuple(name for name in names_of(pull.co_authors) if name not in names_of(earlier_pushers)) or None,
+        pushers=None if pull.pushers is None else _limited(tuple(each[:_MAX_NAME] for each in pull.pushers)),
+        pushed_at=pull.last_push.replace(microsecond=0) if pull.last_push else None,
+        reviews=_limited(reviews),
+    )
+
+
+def names_of(authors: Iterable[Author]) -> tuple[str, ...]:
+    """As Git writes them, with the account in place of the name, which anybody can choose."""
+
+    def name(author: Author) -> str:
+        address = "".join(each for each in author.email if each.isprintable() and each not in "<> ")[:_MAX_NAME]
+        account = (author.account or "")[:_MAX_NAME]
+        return f"{account} <{address}>" if account and address else account or address
+
+    with_account_first = sorted(authors, key=lambda author: author.account is None)
+    return tuple(dict.fromkeys(filter(None, map(name, with_account_first))))[:MAX_PEOPLE]
+
+
+def _limited(people: tuple[_T, ...]) -> tuple[_T, ...]:
+    """What the server vouches for is never cut."""
+    if len(people) > MAX_PEOPLE:
+        msg = f"more than {MAX_PEOPLE} people"
+        raise TooLongError(msg)
+    return people
