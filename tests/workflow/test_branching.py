@@ -74,7 +74,7 @@ async def test_a_build_of_develop_does_not_hide_its_direct_push_from_a_later_ran
     build = await read_source(server, request)
     merged = merge(repository, "develop", approver="lee")
     request = SourceRequest(revision=merged, refs=("refs/heads/main",), since=(pushed, repository.first), **asked)
-    merges = History(await read_source(server, request, others=[build]), [build]).chain(repository.first).merges
+    merges = History(await read_source(server, request, others=[build]), [build]).chain(repository.first).added
     assert judge_commits(merges, Reviews(), asked["branches"])[pushed].verdict.state == "Unreviewed"
 
 

@@ -226,15 +226,15 @@ def _judged(request: SourceRequest, reading: SourceReading, rule: Reviews) -> It
     chain = History(reading).chain(since)
     if chain.gap is not None:
         yield Finding("history", Level.PROBLEM, f"{since[:12]} {_GAPS.get(chain.gap, 'was not reached')}")
-    elif chain.dropped and not chain.merges:
+    elif chain.dropped and not chain.added:
         yield Finding("history", Level.PROBLEM, f"{revision} precedes {since[:12]}: the wrong order of the two")
-    elif not any(merge.pull_request for merge in chain.merges):
+    elif not any(merge.pull_request for merge in chain.added):
         yield Finding("history", Level.WARNING, "no pull request was found, so none was read", "use an earlier --since")
     else:
-        yield Finding("history", Level.OK, f"{len(chain.commits)} commit(s) since {since[:12]}")
+        yield Finding("history", Level.OK, f"{len(chain.added_commits)} commit(s) since {since[:12]}")
     if chain.dropped:
         yield Finding("history", Level.WARNING, f"it drops {', '.join(commit[:12] for commit in chain.dropped)}")
-    yield from _reviews(chain.merges, rule, request.branches)
+    yield from _reviews(chain.added, rule, request.branches)
 
 
 def _reviews(merges: Sequence[Merge], rule: Reviews, branches: Sequence[str]) -> Iterator[Finding]:

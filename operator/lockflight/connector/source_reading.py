@@ -110,7 +110,7 @@ class _Reader:
         try:
             commits, join = await self._questions.ask(partial(self._compare, since))
             await self._read(commits, join)
-            merges = History(self._with(join), self._others).merges_after(since) or ()
+            merges = History(self._with(join), self._others).added_to(since) or ()
         except TooLongError:
             join = Join(since=since, base=self.reading.revision, gap=join.gap or "TooLong", bases=())
             merges = self._merges_in_hand(commits)

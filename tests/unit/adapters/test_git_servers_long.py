@@ -22,6 +22,6 @@ async def test_a_thousand_pull_requests_take_four_requests_each():
             branches=("main", "develop"),
         )
         chain = History(await read_source(server, request)).chain(repository.first)
-    states = [each.verdict.state for each in judge_commits(chain.merges, Reviews(), ["main"]).values()]
+    states = [each.verdict.state for each in judge_commits(chain.added, Reviews(), ["main"]).values()]
     assert (chain.gap, states) == (None, ["Reviewed"] * 1334)
     assert len(stand_in.exchanges) <= 4100

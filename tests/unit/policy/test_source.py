@@ -193,7 +193,8 @@ async def test_what_runs_may_come_in_with_a_merged_branch(server: FakeGitServer,
     on_main = repository.change()
     merged = repository.merge(repository.open("stable", "dana"))
     chain = History(await read_source(server, request(repository, running))).chain(running)
-    assert (chain.commits, chain.base, chain.gap) == ((merged, *repository.with_own(on_main)), repository.first, None)
+    assert (chain.commits, chain.base, chain.gap) == ((merged, on_main), repository.first, None)
+    assert chain.added_commits == (merged, *repository.with_own(on_main))
 
 
 @pytest.mark.parametrize("style", ["merge", "rebase"])

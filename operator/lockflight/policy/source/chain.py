@@ -29,17 +29,24 @@ class Chain:
     base: str
     """Where the first parents end."""
     merges: tuple[Merge, ...] = ()
-    """Each before its parents."""
+    """Those of the first parents, newest first."""
     gap: GapCause | None = None
     readings: tuple[SourceReading, ...] = ()
     """Those that were joined, the release's own first."""
-    dropped: tuple[str, ...] = ()
+    added: tuple[Merge, ...] = field(default=(), kw_only=True)
+    """Those of all commits, each before its parents."""
+    dropped: tuple[str, ...] = field(default=(), kw_only=True)
     """Commits of ``since`` that the revision lacks."""
 
     @property
     def commits(self) -> tuple[str, ...]:
-        """Those of ``git rev-list SINCE..REVISION``."""
+        """As ``git rev-list --first-parent BASE..REVISION`` lists them."""
         return tuple(commit for merge in self.merges for commit in merge.commits)
+
+    @property
+    def added_commits(self) -> tuple[str, ...]:
+        """As ``git rev-list SINCE..REVISION`` lists them."""
+        return tuple(commit for merge in self.added for commit in merge.commits)
 
 
 @dataclass(slots=True)
@@ -75,12 +82,18 @@ class History:
         if found is None or missing_authors(reading, merges):
             return Chain(reading.revision, since, reading.revision, gap=GapCause.UNREAD)
         joined = tuple({id(each): each for each in (reading, *map(found[1].readings.__getitem__, found[0]))}.values())
+        line = _first_parents(merges)
         if join is None:
-            return Chain(reading.revision, since, since, merges, None, joined)
+            return Chain(reading.revision, since, since, line, None, joined, added=merges)
         gap = GapCause(join.gap) if join.gap else None
-        return Chain(reading.revision, since, join.base, merges, gap, joined, join.dropped or ())
+        return Chain(reading.revision, since, join.base, line, gap, joined, added=merges, dropped=join.dropped or ())
 
     def merges_after(self, base: str) -> tuple[Merge, ...] | None:
+        """Those of ``added_to`` that are first parents of the release."""
+        merges = self.added_to(base)
+        return merges and _first_parents(merges)
+
+    def added_to(self, base: str) -> tuple[Merge, ...] | None:
         """The merges that the release adds to ``base``, each before its parents. None unless all of them are known."""
         found = self._after(base)
         return merges_of(found[0], found[1].nodes) if found else None
@@ -148,6 +161,14 @@ class History:
                 if earlier is None or (known.readings[commit] is not self._reading and _tells_more(node, earlier)):
                     known.nodes[commit], known.readings[commit] = node, reading
         return commits
+
+
+def _first_parents(merges: Sequence[Merge]) -> tuple[Merge, ...]:
+    line: list[Merge] = []
+    for merge in merges:
+        if not line or line[-1].parents is None or line[-1].parents[:1] == merge.commits[:1]:
+            line.append(merge)
+    return tuple(line)
 
 
 def _tells_more(node: Node, other: Node) -> bool:

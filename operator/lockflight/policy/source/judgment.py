@@ -101,8 +101,8 @@ class _Judge:
 
     def _findings(self, history: History, chain: Chain, rule: Reviews, entry: Entry) -> dict[str, Any]:
         # A reading with only first parents keeps its verdict.
-        has_all_parents = all(merge.parents is not None for merge in chain.merges)
-        judged = judge_commits(chain.merges, rule, review_branches(entry, with_default=has_all_parents), self.persons)
+        has_all_parents = all(merge.parents is not None for merge in chain.added)
+        judged = judge_commits(chain.added, rule, review_branches(entry, with_default=has_all_parents), self.persons)
         waived_by = {commit: each.by for each in self.waivers for commit in _covered_by(each, history, judged)}
         exceptions: dict[ReviewException, list[str]] = {}
         for commit, each in judged.items():
@@ -127,8 +127,8 @@ class _Judge:
             "gap_waived_by": next(
                 (each.by for each in self.waivers if is_waivable and each.since == chain.since), None
             ),
-            "commits": len(chain.commits),
-            "pull_requests": len({merge.pull_request.number for merge in chain.merges if merge.pull_request}),
+            "commits": len(chain.added_commits),
+            "pull_requests": len({merge.pull_request.number for merge in chain.added if merge.pull_request}),
             "exceptions": tuple(each.with_fields(commits=tuple(commits)) for each, commits in exceptions.items()),
             "dropped": chain.dropped or None,
         }
@@ -141,7 +141,7 @@ def _first_in_history(history: History, start: Start) -> Chain:
 
 def _covered_by(waiver: EvidenceWord, history: History, judged: Mapping[str, JudgedCommit]) -> list[str]:
     """The commits that the waiver's author has seen: those after ``since`` that it names, and no others."""
-    merges = history.merges_after(waiver.since) if waiver.since else None
+    merges = history.added_to(waiver.since) if waiver.since else None
     seen = [commit for merge in merges or () for commit in merge.commits if commit in judged]
     if waiver.commits is None:
         return seen
