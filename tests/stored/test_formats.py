@@ -125,7 +125,10 @@ async def test_an_upgrade_deploys_nothing_and_records_nothing_again(stored: Stor
     assert [r for r in old if r not in records] == []
     # Format 1 did not record the start of activities, and formats 1 to 4 no adverse events.
     new = [(r.spec.action, r.spec.key) for r in records if r not in old]
-    assert [(action, key) for action, key in new if action not in ("Started", "AdverseEvent")] == []
+    assert [(action, key) for action, key in new if action not in ("Started", "AdverseEvent", "GuardOpened")] == []
+    # Nor did they record openings. One that lasts needs its record, so that its writes are listed when it closes.
+    still_open = [each["name"] for each in stored["namespaces"] if each["breakGlass"]]
+    assert [key.partition("/")[0] for action, key in new if action == "GuardOpened"] == still_open
     if new:
         await world.restart()
         await world.settle()
