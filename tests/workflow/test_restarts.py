@@ -244,7 +244,8 @@ COST_OF_A_PROMOTION = Counter(
         "create AuditRecord": 3,
         # Shown, and again from fresh reads.
         "review SubjectAccessReview": 14,
-        "list Secret (Helm's storage)": 2,
+        # The last is after the test, which only counts if nobody has replaced the release.
+        "list Secret (Helm's storage)": 3,
         # Fresh reads before the intent.
         "get Promotion": 1,
         "get Release": 1,
@@ -253,8 +254,8 @@ COST_OF_A_PROMOTION = Counter(
         "list FreezeWindow": 2,
         # Before the intent, the Helm action and the test.
         "get Lease": 3,
-        # What was applied, compared with what was rendered.
-        "get Deployment": 1,
+        # What was applied, compared with what was rendered, and its images again after the test.
+        "get Deployment": 2,
         "list Pod": 1,
         # Intent, verification begun, end.
         "patch Promotion": 3,
