@@ -12,6 +12,7 @@ from lockflight.handlers.controller import reconcile
 from lockflight.policy.access.grants import permanent_grants, until_text, without_revoked
 from lockflight.policy.access.guard import BreakGlassSession, guard_settings
 from lockflight.policy.access.selftest import AdmissionStatus
+from lockflight.policy.changes.routine import job_problem
 from lockflight.policy.live.facts import ref_of
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.gather import selftest
@@ -274,6 +275,7 @@ async def test_a_job_that_equals_its_cron_job_is_recorded_and_then_resumed(produ
         held_job(template={"spec": POD, "metadata": {"annotations": {"sidecar": "inject"}}}),
         held_job(parallelism=50),
         held_job(backoffLimit=6),
+        held_job(podReplacementPolicy="Failed"),
         held_job(managedBy="example.com/queue"),
         held_job(owner="another"),
     ],
@@ -284,6 +286,20 @@ async def test_any_other_job_is_deleted_without_running(production, job):
     assert production.world.cluster.deleted[0] == ("Job", "now", False)
     assert (production.world.cluster.patches, production.facts(AuditAction.OPERATED)) == ([], [])
     assert "JobRefused" in production.world.process.deps.events.reasons
+
+
+@pytest.mark.parametrize(
+    ("template", "job", "runs"),
+    [
+        ({}, {"backoffLimit": 6}, True),
+        ({}, {"backoffLimit": 2**31 - 1}, False),
+        ({"backoffLimitPerIndex": 1}, {"backoffLimitPerIndex": 1, "backoffLimit": 2**31 - 1}, True),
+        ({"backoffLimit": 1, "parallelism": 3}, {"parallelism": 3, "completions": 1}, False),
+    ],
+)
+def test_a_job_may_only_have_the_defaults_of_its_cron_job(template, job, runs):
+    cron_job = {**CRON_JOB, "spec": {"jobTemplate": {"spec": {**template, "template": {"spec": POD}}}}}
+    assert (job_problem(held_job(**job), cron_job) == "") == runs
 
 
 async def test_what_emergency_access_wrote_is_listed_when_it_closes_even_after_a_restart(production):
@@ -341,6 +357,27 @@ async def test_work_under_an_activity_is_recorded_there_and_is_not_unauthorized(
     await production.look()
     (later,) = production.unauthorized()
     assert "replicas" in later
+
+
+async def test_a_write_after_the_end_is_not_the_work_of_the_activity(production):
+    await production.plan_activity()
+    await production.open_guard("repair")
+    production.world.clock.advance(timedelta(hours=2))
+    production.scale(3, subresource="")
+    await production.reconcile()
+    (finding,) = production.unauthorized()
+    assert "replicas" in finding
+    (closed,) = production.facts(AuditAction.GUARD_CLOSED)
+    assert not closed.get("writes")
+
+
+async def test_an_opening_before_the_schedule_is_emergency_access(production):
+    since = production.world.clock.now().replace(microsecond=0)
+    await production.plan_activity()
+    session = BreakGlassSession("ines", "INC-1", since + timedelta(hours=2), change="repair", since=since)
+    await production.change_namespace(break_glass=session)
+    (finding,) = production.unauthorized()
+    assert "emergency access: by ines" in finding
 
 
 async def test_the_guard_closes_when_its_activity_is_canceled(production):

@@ -1,7 +1,8 @@
 """Times in which the guard was open: which activity covers one, and what was written meanwhile."""
 
 from collections.abc import Iterable, Iterator
-from datetime import datetime
+from datetime import datetime, timedelta
+from typing import Final
 
 from lockflight.api import reasons
 from lockflight.api.address import namespace_in
@@ -16,6 +17,9 @@ from lockflight.policy.live.facts import ref_of, written_at
 from lockflight.policy.live.manifest_comparison import Difference
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.verdicts import format_utc
+
+_CLOCK_SKEW: Final = timedelta(minutes=1)
+"""The operator's clock begins a schedule, and the API server's dates an opening."""
 
 
 def why_not_covered(change: ChangeRequest, environment: Environment, namespace: str, until: datetime) -> str:
@@ -37,6 +41,12 @@ def why_not_covered(change: ChangeRequest, environment: Environment, namespace: 
     if until > spec.schedule.end:
         return f"the schedule of change {name} ends at {format_utc(spec.schedule.end)}"
     return ""
+
+
+def was_opened_early(change: ChangeRequest, session: BreakGlassSession) -> bool:
+    """Whether the session began before the schedule of the change. The operator may have been down since."""
+    schedule = change.spec.schedule
+    return schedule is not None and session.since is not None and session.since < schedule.start - _CLOCK_SKEW
 
 
 def is_opening_of(opening: Opening, session: BreakGlassSession | None) -> bool:

@@ -20,15 +20,6 @@ from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Ref
 
 _RESTART: Final = ("spec", "template", "metadata", "annotations", RESTARTED_ANNOTATION)
-_JOB_DEFAULTS: Final[Mapping[str, tuple[Any, ...]]] = {
-    "parallelism": (1,),
-    "completions": (1,),
-    "backoffLimit": (6, 2**31 - 1),
-    "completionMode": ("NonIndexed",),
-    "manualSelector": (False,),
-    "podReplacementPolicy": ("TerminatingOrFailed", "Failed"),
-}
-"""What the API server fills in for a Job, but not for the template of a CronJob."""
 _JOB_LABELS: Final = frozenset(
     f"{prefix}{name}" for prefix in ("", "batch.kubernetes.io/") for name in ("controller-uid", "job-name")
 )
@@ -123,12 +114,22 @@ def job_problem(job: Manifest, cron_job: Manifest | None) -> str:
     if cron_job is None or owners != [cron_job["metadata"]["uid"]]:
         return "it does not belong to exactly one CronJob that exists"
     found, wanted = _fields(job["spec"]), _fields(at(cron_job, "spec", "jobTemplate", "spec") or {})
-    differing = [
-        name
-        for name in sorted(found.keys() | wanted.keys())
-        if found.get(name) != wanted.get(name) and (name in wanted or found[name] not in _JOB_DEFAULTS.get(name, ()))
-    ]
+    # Which defaults there are depends on the version of Kubernetes.
+    wanted = {**{name: value for name, value in _defaults(wanted).items() if name in found}, **wanted}
+    differing = [name for name in sorted(found.keys() | wanted.keys()) if found.get(name) != wanted.get(name)]
     return f"it differs from {ref_of(cron_job)} in spec.{', spec.'.join(differing)}" if differing else ""
+
+
+def _defaults(spec: Manifest) -> Mapping[str, Any]:
+    """What the API server fills in for a Job with this spec, but not for the template of a CronJob."""
+    return {
+        "parallelism": 1,
+        "completions": None if "parallelism" in spec else 1,
+        "backoffLimit": 2**31 - 1 if "backoffLimitPerIndex" in spec else 6,
+        "completionMode": "NonIndexed",
+        "manualSelector": False,
+        "podReplacementPolicy": "Failed" if "podFailurePolicy" in spec else "TerminatingOrFailed",
+    }
 
 
 def _fields(spec: Manifest) -> Mapping[str, Any]:

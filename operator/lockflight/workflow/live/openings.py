@@ -8,10 +8,19 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL
 from lockflight.api.environment import Environment
 from lockflight.api.routine import MAX_WRITES, Opening
+from lockflight.policy.access.grants import until_text
 from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
 from lockflight.policy.audit.chain import AuditEntry
-from lockflight.policy.changes.openings import is_opening_of, opening_key, why_not_covered, with_opening, write_of
+from lockflight.policy.changes.openings import (
+    is_opening_of,
+    opening_key,
+    was_opened_early,
+    why_not_covered,
+    with_opening,
+    write_of,
+)
 from lockflight.policy.changes.unauthorized import Finding, continued_finding
+from lockflight.policy.live.facts import written_at
 from lockflight.policy.live.manifest_comparison import Difference
 from lockflight.policy.records import audit_subject
 from lockflight.workflow.runtime.deps import Deps
@@ -51,7 +60,7 @@ async def covering_activity(
     change = await deps.hub.get("ChangeRequest", stack, session.change)
     if not isinstance(change, ChangeRequest) or why_not_covered(change, environment, namespace, session.until):
         return None
-    return change
+    return None if was_opened_early(change, session) else change
 
 
 async def note_opening(
@@ -112,9 +121,19 @@ async def without_work_of_activities(
     for change, opening in openings:
         # It is compared once more after the session has ended.
         if opening.closed_at is None and (session is None or is_opening_of(opening, session)):
-            unrecorded = (write_of(each) for each in differences if continued_finding(each, recorded) not in recorded)
-            new = {write.difference: write for write in unrecorded if write.difference not in known}
+            unrecorded = (each for each in differences if continued_finding(each, recorded) not in recorded)
+            unknown = [each for each in unrecorded if write_of(each).difference not in known]
+            new = {write.difference: write for write in map(write_of, await _made_in_time(deps, opening, unknown))}
             writes = (*opening.writes, *new.values())[:MAX_WRITES]
             await write_opening(deps, change, opening.with_fields(writes=writes))
             known |= {write.difference for write in writes}
     return [each for each in differences if write_of(each).difference not in known] if known else differences
+
+
+async def _made_in_time(deps: Deps, opening: Opening, differences: Sequence[Difference]) -> Sequence[Difference]:
+    """Without those of objects that were written after its end. After an outage, it is closed much later."""
+    if not differences or deps.clock.now() <= opening.until:
+        return differences
+    objects = await deps.target.metadata(opening.namespace, [*dict.fromkeys(each.ref for each in differences)])
+    late = {ref for ref, obj in objects.items() if written_at(obj) > until_text(opening.until)}
+    return [each for each in differences if each.ref not in late]
