@@ -117,7 +117,8 @@ class Vitals:
     def record(self) -> None:
         """Update the gauges."""
         self._metrics.gauge("leader", float(self.leading))
-        self._metrics.gauge("queue_depth", self._queue.depth)
+        # A standby has every object in its queue until it takes over.
+        self._metrics.gauge("queue_depth", self._queue.depth if self.leading else 0)
         for kind, age in self._lists.ages().items():
             self._metrics.gauge("watch_staleness_seconds", age.total_seconds(), kind=kind)
         for kind, count in self._store.sizes().items():

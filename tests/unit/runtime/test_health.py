@@ -72,10 +72,17 @@ async def test_gauges_show_queue_watches_and_objects(scene: Scene) -> None:
     await scene.lists.fill()
     scene.queue.add(Key("FreezeWindow", "payments", "a"))
     scene.clock.advance(timedelta(seconds=7))
+    scene.vitals.leading = True
     scene.vitals.record()
     assert scene.metrics.of("queue_depth") == [1]
     assert scene.metrics.of("watch_staleness_seconds", kind="Promotion") == [7]
     assert scene.metrics.of("objects", kind="FreezeWindow") == [2]
+
+
+def test_a_standby_reports_no_backlog(scene: Scene) -> None:
+    scene.queue.add(Key("FreezeWindow", "payments", "a"))
+    scene.vitals.record()
+    assert scene.metrics.of("queue_depth") == [0]
 
 
 async def _nobody(_: web.Request) -> web.Response:
