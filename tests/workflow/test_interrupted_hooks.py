@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 from dataclasses import replace
+from itertools import count
 
 import pytest
 
@@ -96,3 +97,19 @@ async def test_a_promotion_is_not_aborted_while_its_hook_runs(world: ToolWorld) 
     world.tools.hook_that_does_not_stop = ""
     await world.advance(minutes=1)
     assert await world.phase(PROMOTION) == "Aborted"
+
+
+async def test_a_password_that_the_interrupted_revision_has_generated_is_not_generated_again(world: ToolWorld) -> None:
+    chance = count()
+
+    def with_password(job):
+        # The fake renders what it has deployed again whenever that is read.
+        password = f"of-revision-{job.revision}" if job.labels else f"random-{next(chance)}"
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "db"}, "stringData": {"key": password}}
+        is_new = job.values["greeting"] == "1.1.0"
+        return Rendered((*rendering(job).objects, *([secret] if is_new else ())))
+
+    world.helm._render = with_password
+    await kill_during(world, "upgrade")
+    await world.restart()
+    assert (await world.phase(PROMOTION), history(world)) == ("Succeeded", ["superseded", "deployed"])

@@ -41,11 +41,9 @@ func resume(s *session, args []string) (string, error) {
 }
 
 // Finish does what Helm does between creating a revision and marking it as deployed. Only hooks cannot be done twice.
+// What failed revisions had left was cleared before this one was created.
 func (c *kubeClient) finish(configuration *action.Configuration, timeout time.Duration) error {
 	own := c.history.own
-	if err := c.clearFailures(); err != nil {
-		return err
-	}
 	if err := c.runHooks(configuration, eventOf(own, "pre"), timeout); err != nil {
 		return err
 	}

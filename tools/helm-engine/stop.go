@@ -51,6 +51,10 @@ func describeRestarted(configuration *action.Configuration) string {
 // StopEarlierHooks stops the hooks of failed revisions. A pod that does not stop, as on a lost node, does not hold up the
 // way back, unless that has the same hook.
 func (c *kubeClient) stopEarlierHooks() error {
+	if c.history.progress.state != "" {
+		// They were stopped before the first hook of this revision. What has their names now belongs to this one.
+		return nil
+	}
 	err := c.stopHooks(c.history.failedSinceDeployed()...)
 	if errors.Is(err, errStillRuns) && !c.goesForward {
 		return nil

@@ -173,7 +173,7 @@ class HelmCli:
         if contents and (recorded is None or not recorded.has_contents(contents)):
             return HelmResult(HelmOutcome.FAILED, changed_revision_message(namespace, helm_release, revision))
         limits = _Limits.of(timeout, recorded.objects if recorded and hooks else (), "rollback")
-        resumption = _Resumption(HelmStatus.PENDING_ROLLBACK, f"Rollback to {revision}") if limits.has_hooks else None
+        resumption = _Resumption(HelmStatus.PENDING_ROLLBACK, f"Rollback to {revision}")
         argv = [
             "rollback",
             helm_release,
@@ -290,7 +290,7 @@ class HelmCli:
                     job.helm_release,
                     argv,
                     limits,
-                    resumption=_Resumption(status, job.description) if limits.has_hooks else None,
+                    resumption=_Resumption(status, job.description),
                     labels=job.labels,
                     approve=approval.refuse,
                     options=job.options,
@@ -395,7 +395,7 @@ class HelmCli:
         """Run an action that creates revisions, without leaving any of them pending.
 
         ``labels`` are those of its revision, which distinguish it from revisions that others create at the same
-        time. ``resumption`` is for an action with hooks, which must not begin again after an interruption.
+        time. ``resumption`` is used if the caller asks for it, or if hooks would otherwise begin again.
         """
         # Helm refuses to upgrade if somebody created a revision since then; other actions need the latest state.
         listed_version = self._storage.last_listed_version(namespace, helm_release) if argv[0] == "upgrade" else ""
@@ -415,7 +415,7 @@ class HelmCli:
             """``unfinished``: the revision that an earlier attempt has left; 0 if none."""
             nonlocal own
             run = partial(self._run, namespace, limits=limits, separate_process=separate_process)
-            if not unfinished or resumption is None:
+            if not unfinished or resumption is None or not (options.resumes or limits.has_hooks):
                 own = replace(own, before=max(own.before, unfinished))
                 seen = "" if separate_process else listed_version
                 return await run(argv, listed_version=seen, approve=approve, options=options)

@@ -8,7 +8,16 @@ import pytest
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.helm import ApplyOptions, HelmOutcome
 from tests.apiserver import connected
-from tests.integration.adapters.test_helm_everyday import CRASHES, NEVER_READY, App, app, chart, config_map, job
+from tests.integration.adapters.test_helm_everyday import (
+    BRIEFLY,
+    CRASHES,
+    NEVER_READY,
+    App,
+    app,
+    chart,
+    config_map,
+    job,
+)
 
 __all__ = ["app", "chart"]
 
@@ -140,3 +149,21 @@ async def test_a_revision_is_only_resumed_with_the_approved_objects(app: App) ->
 
     assert (await app.helm.stop_hooks(app.namespace, "shop-app")).outcome is HelmOutcome.SUCCEEDED
     assert (jobs(app), listed(app, "pods")) == ({}, [])
+
+
+async def test_a_hook_is_not_taken_for_that_of_a_failed_revision(app: App) -> None:
+    await app.deploy(config_map())
+    await app.fail(config_map(), hook("migrate", "pre-upgrade", pod=CRASHES), revision=2)
+    objects = (config_map(), hook("migrate", "pre-upgrade", pod=NEVER_READY))
+    pod, first = await interrupt(app, app.attempt(*objects, revision=3)), jobs(app)
+
+    # The hook goes on running through this attempt.
+    await app.fail(*objects, revision=3, timeout=BRIEFLY, options=ApplyOptions(resumes=3))
+    assert (jobs(app), await hanging_pod(app)) == (first, pod)
+
+
+async def test_a_revision_is_resumed_even_if_none_of_its_hooks_runs(app: App) -> None:
+    objects = (job(NEVER_READY), hook("farewell", "pre-delete"))
+    await let_finish(app, await interrupt(app, app.attempt(*objects)))
+    await app.deploy(*objects, options=ApplyOptions(resumes=1))
+    assert await statuses(app) == [HelmStatus.DEPLOYED]

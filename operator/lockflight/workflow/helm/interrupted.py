@@ -18,6 +18,7 @@ from lockflight.ports.helm import HelmJob, Recorded
 from lockflight.ports.operator import Severity
 from lockflight.ports.tools import StopsHooks
 from lockflight.workflow.helm.run import Run, succeeded
+from lockflight.workflow.plans.generated import keys_of_revision
 
 _Action = TypeVar("_Action", bound=HelmJob | Rollback)
 
@@ -31,7 +32,7 @@ _UNFINISHED: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Interrupted:
-    """The unfinished revision of an earlier attempt at the same action. It has hooks."""
+    """The unfinished revision of an earlier attempt at the same action. It has hooks, or generated values."""
 
     revision: Revision
     recorded: Recorded
@@ -54,7 +55,9 @@ async def find_interrupted(run: Run, helm_release: str, returns_to: Revision | N
     if not is_own or last.promotion_uid != labeled_by:
         return None
     recorded = await run.deps.helm.recorded(run.namespace, helm_release, last.revision)
-    return Interrupted(last, recorded) if recorded is not None and deployment_hooks(recorded.objects) else None
+    if recorded is None or not (deployment_hooks(recorded.objects) or keys_of_revision(run.deps, last)):
+        return None
+    return Interrupted(last, recorded)
 
 
 async def resuming(run: Run, interrupted: Interrupted, action: _Action) -> _Action | None:
