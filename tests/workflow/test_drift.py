@@ -277,7 +277,7 @@ async def test_a_change_that_is_undone_and_repeated_is_a_new_finding(fake: FakeW
     fake.helm.mutate = as_it_was
     await look(fake)
     (row,) = (await fake.status("ChangeRequest", RECORD))["findings"]
-    assert row["settled"] == "reverted or changed again by somebody else"
+    assert row["settled"] == "reverted or changed again by somebody else, or permitted by a later rule"
     await fake.restart()
     fake.helm.mutate = scaled()
     await look(fake)

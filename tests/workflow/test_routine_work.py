@@ -8,6 +8,7 @@ import pytest
 
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import TIER_LABEL
 from lockflight.handlers.controller import reconcile
 from lockflight.policy.access.grants import permanent_grants, until_text, without_revoked
 from lockflight.policy.access.guard import BreakGlassSession, guard_settings
@@ -23,6 +24,7 @@ from tests.workflow.world import PRODUCTION, FakeWorld
 TARGET = "payments-production"
 RECORD = "unauthorized-production-payments"
 TEAM = [{"kind": "Group", "name": "on-call"}]
+GUARDED = {TIER_LABEL: "Production"}
 ON_CALL = {"level": "Operate", "purpose": "OnCall", "subjects": TEAM}
 OPERATIONS = {"level": "Operate", "purpose": "Operations", "subjects": TEAM}
 RESTARTED = "kubectl.kubernetes.io/restartedAt"
@@ -228,11 +230,22 @@ async def test_an_annotation_beside_a_restart_is_drift(production):
 )
 async def test_replicas_are_unauthorized_unless_they_were_scaled_as_permitted(access, line, subresource, is_permitted):
     production = await Production().start(access)
-    await production.change_namespace(settings=guard_settings({}, {"lockflight.dev/guard-writers": line}))
+    await production.change_namespace(settings=guard_settings(GUARDED, {"lockflight.dev/guard-writers": line}))
     production.scale(5, subresource)
     await production.look()
     assert bool(production.facts(AuditAction.OPERATED)) == is_permitted
     assert bool(production.unauthorized()) != is_permitted
+
+
+async def test_a_later_rule_does_not_turn_unauthorized_scaling_into_routine_work():
+    production = await Production().start(OPERATIONS)
+    production.scale(5)
+    await production.look()
+    line = "group:sre scale deployments.apps"
+    await production.change_namespace(settings=guard_settings(GUARDED, {"lockflight.dev/guard-writers": line}))
+    await production.look()
+    await production.look()
+    assert (production.facts(AuditAction.OPERATED), bool(production.unauthorized())) == ([], True)
 
 
 def held_job(owner="cron", **spec):

@@ -117,6 +117,15 @@ def test_replacing_the_pods_does_not_end_the_crashes():
     assert {(each.state, each.since) for each in history[4:]} == {("Crashing", minute(1))}
 
 
+def test_scaling_to_zero_does_not_heal_a_release_that_keeps_crashing():
+    def objects(number):
+        return [workload(replicas=0, observedGeneration=2)] if number > 10 else None
+
+    crashing = follow(lambda number: [Pod(START, repeat(20))] if number <= 10 else [], 60, objects)
+    idle = follow(lambda _: [], 60, objects)
+    assert ({each.state for each in crashing[11:]}, idle[-1].state) == ({"Gone"}, "Healthy")
+
+
 def test_after_ten_quiet_minutes_only_the_time_of_the_crashes_is_lost():
     history = follow(lambda _: [Pod(START, [3600 * 2, 60, 60, 60])], 140)
     assert [history[number].state for number in (120, 124, 133, 135)] == ["Healthy", "Crashing", "Crashing", "Healthy"]

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from lockflight.api.common import BREAK_GLASS_ANNOTATION, Manifest
-from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment import DriftStatus, Environment, TargetStatus
 from lockflight.api.routine import (
     RESTARTED_ANNOTATION,
     RESTARTED_BY_ANNOTATION,
@@ -75,6 +75,13 @@ def scalings(
         )
         what = f"was scaled to {replicas}, promoted was {row.promoted}"
         yield row, _operation(live, what, at(live, "metadata", "generation"))
+
+
+def was_drift(scaled: ScaledWorkload, drift: Iterable[DriftStatus]) -> bool:
+    """Whether these replicas were drift at the last check. A rule that comes later does not make them routine work."""
+    objects = (obj for row in drift if row.application == scaled.application for obj in row.objects)
+    fields = (field for obj in objects if f"{obj.kind} {obj.name}" == scaled.object for field in obj.fields)
+    return any(field.path == "/spec/replicas" for field in fields)
 
 
 def scaled_by_hand_in(environment: Environment, application: str) -> list[str]:
@@ -149,5 +156,7 @@ def _fields(spec: Manifest) -> Mapping[str, Any]:
 
 def job_operation(job: Manifest) -> Operation:
     """That a held Job is let run."""
-    by = str(job["metadata"]["annotations"][STARTED_BY_ANNOTATION])
+    annotations = job["metadata"]["annotations"]
+    # With an open guard, anybody can write any name there. The list of that opening has the true one.
+    by = "" if BREAK_GLASS_ANNOTATION in annotations else str(annotations[STARTED_BY_ANNOTATION])
     return _operation(job, f"was started from {cron_job_of(job)}", "", by)

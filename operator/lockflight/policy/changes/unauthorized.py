@@ -160,7 +160,7 @@ def finding_outcome(
         ]
     if row is not None and row.revert is not None and row.revert.last_at >= finding.first_seen:
         return f"reverted to release {target.release}"[:512]
-    return "reverted or changed again by somebody else"
+    return "reverted or changed again by somebody else, or permitted by a later rule"
 
 
 def record_is_full(record: ChangeRequest) -> bool:

@@ -62,6 +62,8 @@ def observed_health(
     if missing and not present:
         return gone(target, previous, "; ".join(missing), now)
     counts = {ref: _replicas(obj) for ref, obj in present.items()}
+    if stopped := _stopped_while_crashing(previous, counts):
+        return gone(target, previous, f"{stopped.kind} {stopped.name} was scaled to 0 after it kept crashing", now)
     not_ready = (f"{ref.kind} {ref.name} has {n} of {wanted}" for ref, (n, wanted) in counts.items() if n < wanted)
     lacks = "; ".join((*missing, *not_ready))
     names = {(ref.kind, ref.name) for ref in present}
@@ -94,6 +96,19 @@ def unknown(target: TargetStatus, previous: TargetHealth | None, why: str, now: 
         # The words of an error can differ each time.
         return previous
     return _in_state(previous or _first(target, now), HealthState.UNKNOWN, why, now)
+
+
+def _stopped_while_crashing(previous: TargetHealth | None, counts: Mapping[Ref, tuple[int, int]]) -> Ref | None:
+    """The workload that only crashes no more because it has no pods. One that is idle and scaled to 0 is healthy."""
+    if (
+        previous is None
+        or previous.last_crash is None
+        or previous.state not in (HealthState.CRASHING, HealthState.GONE)
+    ):
+        return None
+    owners = [ref for ref in counts if previous.last_crash.pod.startswith(f"{ref.name}-")]
+    owner = max(owners, key=lambda ref: len(ref.name), default=None)
+    return owner if owner is not None and counts[owner][1] == 0 else None
 
 
 def _first(target: TargetStatus, now: datetime) -> TargetHealth:

@@ -74,7 +74,8 @@ class Writers:
         if resource is None:
             return False
         ways = {(operation, resource), ("update", f"{resource}/{operation}")}
-        return self.has_on_call or any(_permissions(line) & ways for line in self.lines)
+        # A line is for one subject. Only the guard makes sure that nobody else has done it.
+        return self.has_on_call or (self.is_guarded and any(_permissions(line) & ways for line in self.lines))
 
     def permitted_replicas(self, desired: Manifest, live: Manifest) -> int | None:
         """The number of replicas, if somebody has scaled the workload as permitted, and the manifest has another."""

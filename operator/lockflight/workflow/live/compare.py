@@ -301,6 +301,7 @@ async def _compare_environment(deps: Deps, environment: Environment, compared: _
                 if found.unread:
                     unread[place] = f"{environment.describe_target(row)}: {found.unread}"
         environment = await _write_condition(deps, environment, _describe_targets(deps, environment), unread.values())
+    earlier_drift = environment.status.drift
     environment = await check_and_revert_drift(deps, environment, effective, [row for row, _ in free], live, stamps)
     environment = await refresh_configuration_pending(deps, environment, effective)
     for row, _ in free if is_recorded else ():
@@ -311,7 +312,7 @@ async def _compare_environment(deps: Deps, environment: Environment, compared: _
         if is_complete:
             deps.metrics.count("comparisons_total", stack=environment.metadata.namespace, environment=effective.name)
     if is_recorded:
-        environment = await record_routine_work(deps, environment, effective, live, stamps)
+        environment = await record_routine_work(deps, environment, effective, live, stamps, earlier_drift)
     await refresh_tool_conditions(deps, environment, effective)
 
 

@@ -1,6 +1,6 @@
 """Record routine work as permitted, and let the Jobs run that the on-call team creates from CronJobs."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
@@ -8,7 +8,7 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Manifest
-from lockflight.api.environment import Environment
+from lockflight.api.environment import DriftStatus, Environment
 from lockflight.api.routine import MAX_SCALED, MAX_WRITES, ScaledWorkload, Write
 from lockflight.policy.access.ladder import has_on_call
 from lockflight.policy.audit.chain import AuditEntry
@@ -20,6 +20,7 @@ from lockflight.policy.changes.routine import (
     job_problem,
     restarts,
     scalings,
+    was_drift,
 )
 from lockflight.policy.live.canary_objects import at
 from lockflight.policy.live.facts import ref_of
@@ -45,6 +46,7 @@ async def record_routine_work(
     effective: EffectiveEnvironment,
     live: Mapping[tuple[str, str], Mapping[Ref, Manifest]],
     stamps: Mapping[tuple[str, str], str],
+    earlier_drift: Sequence[DriftStatus],
 ) -> Environment:
     """Record the restarts and scalings in the objects that were just read, by namespace and application.
 
@@ -62,7 +64,8 @@ async def record_routine_work(
         expected = await deps.comparisons.applied(stamps[place], target.namespace, read)
         for row, operation in scalings((obj.manifests[0] for obj in expected), live[place], writers, target):
             scaled.append(row)
-            if row not in before and not await _list_if_open(deps, environment, target.namespace, operation):
+            is_new = row not in before and not was_drift(row, earlier_drift)
+            if is_new and not await _list_if_open(deps, environment, target.namespace, operation):
                 operations.append(operation)
         for operation in operations:
             await _record(deps, environment, target.namespace, operation)
@@ -125,8 +128,8 @@ async def _resume_or_delete(deps: Deps, environment: Environment, namespace: str
         )
         deps.events.emit(environment, Severity.WARNING, reasons.JOB_REFUSED, message)
         return
-    await _record(deps, environment, namespace, operation)
     if not at(objects[owner], "spec", "jobTemplate", "spec", "suspend"):
+        await _record(deps, environment, namespace, operation)
         # The version makes sure that it is still the Job that was compared.
         patch = {"metadata": {"resourceVersion": job["metadata"]["resourceVersion"]}, "spec": {"suspend": False}}
         await deps.target.patch_object(namespace, ref, patch)
