@@ -66,6 +66,9 @@ Environment:
     reviews:
       count: 2
       exempt: [renovate]
+      branches: [next]
+      acceptSuggestions: true
+      versionFiles: [VERSION]
       startingCommits: [{application: shop, commit: "1111111111111111111111111111111111111111"}]
   calendarRef: {name: releases}
   changeControl:

@@ -166,6 +166,15 @@ def _reviews(reviews: Reviews) -> Sentences:
     )
     if reviews.exempt is not None:
         yield "Code review", f"Pull requests of these accounts need no approval: {series(reviews.exempt) or 'none'}."
+    if reviews.version_files is not None:
+        files = series(reviews.version_files) or "no file"
+        yield "Code review", f"Exempt accounts may change {files} without a pull request."
+    if reviews.branches is not None:
+        further = series(reviews.branches) or "no others"
+        yield "Code review", f"Reviews count on the branches that a release may come from, and on {further}."
+    if reviews.accept_suggestions is not None:
+        may = "may" if reviews.accept_suggestions else "may not"
+        yield "Code review", f"A reviewer who is only named as a co-author, as for a suggestion, {may} approve."
     for start in reviews.starting_commits or ():
         yield "Code review", f"While no release of {start.application} runs, reviews begin after commit {start.commit}."
 

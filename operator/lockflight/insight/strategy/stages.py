@@ -7,6 +7,7 @@ from typing import Final
 from lockflight.api.common import ChangeType, Tier, parse_duration
 from lockflight.api.environment import ChangeControl, EnvironmentSpec, Independence, Require
 from lockflight.api.environment_rules import AccessLevel, Ratify
+from lockflight.api.reviews import DEFAULT_REVIEW_BRANCHES
 from lockflight.api.routes import RouteKind
 from lockflight.insight.documents.model import Flow, Station, clean
 from lockflight.insight.process.rules import Stage
@@ -55,6 +56,8 @@ def enforced_spec(stage: Stage) -> EnvironmentSpec:
         # What asks for nothing is not worth a sentence.
         empty = (name for name in ("evidence", "waivable", "signed", "tagged_only") if not getattr(entry, name))
         entry = entry.with_fields(**dict.fromkeys(empty), fix_branches=entry.fix_branches if entry.branches else None)
+        if entry.reviews is not None and entry.reviews.branches is None:
+            entry = entry.with_fields(reviews=entry.reviews.with_fields(branches=DEFAULT_REVIEW_BRANCHES))
         spec = spec.with_fields(entry=entry)
     return spec.with_fields(change_control=_with_defaults(spec.change_control) if spec.change_control else None)
 
