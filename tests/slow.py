@@ -73,6 +73,7 @@ SLOW = (
     "tests/workflow/test_regulated_bank.py",
     "tests/workflow/test_restarts.py",
     "tests/workflow/test_reviews_everywhere.py",
+    "tests/workflow/test_together.py",
     "tests/workflow/test_train_steps.py",
     "tests/workflow/test_waves.py",
     "tests/workflow/test_whole_way.py",
@@ -105,6 +106,7 @@ CORE = (
     "tests/workflow/test_canaries.py",
     "tests/workflow/test_metrics.py",
     "tests/workflow/test_quarter.py",
+    "tests/workflow/test_together.py",
     "tests/workflow/test_train_steps.py",
     "tests/workflow/test_waves.py",
 )

@@ -46,6 +46,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/canaries.md",
         "docs/changes.md",
         "docs/calendar.md",
+        "docs/trains.md",
         "docs/way-back.md",
         "docs/release-record.md",
         "docs/routes.md",

@@ -95,7 +95,8 @@ NEVER_ALONE = {
         Evidence="FindingsNotWaived HistoryDiverged ReviewsNotRead ScanOutdated",
         Order="NeverVerifiedInEnvironment UpstreamSignOffRejected",
         Provenance="ProvenanceMissing SignaturesUnreadable",
-        Requires="BreaksDependent RequirementChanging RequirementNotMet RequirementNotVerified",
+        Requires="BreaksDependent CompanionFailed CompanionGoesFirst CompanionsWithoutOrder "
+        "RequirementChanging RequirementNotMet RequirementNotVerified",
         RollbackPlan="FirstDeployment NoRollbackTarget NotARollback",
         Rules="RuleApprovalsMissing",
         Soak="NotRunningUpstream SoakNotMeasured UnhealthyUpstream",

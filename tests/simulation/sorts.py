@@ -10,11 +10,12 @@ from tests.simulation.process import stories as process
 SORTS: dict[str, Callable[[int], History]] = {
     "process": process.history_of,
     "long": process.long_history_of,
+    "group": process.group_history_of,
     "story": stories.history_of,
     "mixed": mixed.history_of,
     "mistakes": mixed.history_of_mistakes,
 }
-SHARES = {"process": 8, "long": 4, "story": 3, "mixed": 4, "mistakes": 1}
+SHARES = {"process": 8, "long": 4, "group": 2, "story": 3, "mixed": 4, "mistakes": 1}
 """Of the time of a search."""
 
 
@@ -42,7 +43,7 @@ def seeds_in(text: str) -> list[Seed]:
 
 
 FIXED = seeds_in(
-    "process:1511,3047,166,9654,mistakes:0-4,mixed:4,"
+    "process:1511,3047,166,9654,group:0,mistakes:0-4,mixed:4,"
     "story:1-4,6,7,9-13,17,19-23,25-30,32-38,44,45,47,48,60,68,70,71,129"
 )
 """What ``make test`` plays."""

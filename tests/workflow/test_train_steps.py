@@ -125,6 +125,19 @@ async def test_a_plan_that_changes_after_the_list_was_shown_is_not_signed_off(tm
     assert api.writes == [("append", "ledger-1.1.0-system-test"), ("append", "web-1.1.0-system-test")]
 
 
+async def test_a_release_that_keeps_crashing_is_not_signed_off_with_the_others(tmp_path):
+    fleet = await small_fleet(tmp_path)
+    await fleet.build_all("1.1.0")
+    api, clock = as_api(fleet)
+    status = api.objects["Environment", "shop", "system-test"]["status"]
+    (target,) = (each for each in status["targets"] if each["application"] == "web")
+    place = {key: target[key] for key in ("application", "namespace", "digest", "promotionUID")}
+    status["health"] = [{**place, "state": "Crashing", "since": target["deployedAt"]}]
+    result = run(api, "train", "sign-off", "--role", "qa", clock=clock)
+    assert "! its health in system-test is Crashing" in result.output
+    assert result.output.count("to discuss") == 1
+
+
 async def test_after_an_outage_the_same_command_does_the_rest(fleet):
     api, clock = as_api(fleet)
     command = ("train", "promote", "--env", "production", "--yes", "-o", "json")

@@ -269,6 +269,12 @@ class ChangeRequestSpec(Schema):
             "replaces is only allowed in a Normal change with releaseRef and without hotfix: remove it",
             "replaces",
         ),
+        Cel(
+            "!has(self.together) || (self.type == 'Normal' && has(self.releaseRef) && !has(self.hotfix) && "
+            "(!has(self.action) || self.action != 'Remove'))",
+            "together is only allowed in a Normal change that deploys a release, without hotfix: remove it",
+            "together",
+        ),
         fixed("releaseRef", "releaseRef cannot be changed: create another change for another release"),
         Cel(
             "!has(self.releases) || self.type == 'Normal'",
@@ -363,6 +369,11 @@ class ChangeRequestSpec(Schema):
     )
     replaces: Replacement | None = Field(
         None, description="For type Normal: asks that the release take a candidate's place after the cut-off."
+    )
+    together: Annotated[tuple[Name, ...], Field(min_length=1, max_length=64, json_schema_extra=SET)] | None = Field(
+        None,
+        description="For type Normal: Releases of this stack that belong together with this one. None starts until all "
+        "may, they start one after the other, and a failure stops the rest. Each needs its own change.",
     )
     incident: Incident | None = Field(None, description="For type Emergency: the incident that the change resolves.")
     unauthorized: Unauthorized | None = Field(

@@ -22,7 +22,7 @@ from lockflight.cli.objects import list_all
 from lockflight.cli.options import root_option
 from lockflight.cli.rights import RoleHolders
 from lockflight.cli.stack_objects import calendars_of_stack, objects_in_root, read_stack
-from lockflight.cli.train_steps import TrainGroup, stack_names
+from lockflight.cli.train_steps import DayArgument, TrainGroup, stack_names
 from lockflight.insight.trains import train_views
 from lockflight.insight.views import calendar as month_view
 from lockflight.insight.views.train import TrainView
@@ -174,7 +174,7 @@ def _grid(entries: Sequence[Entry], zone: ZoneInfo, month: date) -> None:
 
 
 @click.group(cls=TrainGroup)
-@click.argument("day", required=False, metavar="[DAY|TRAIN]")
+@click.argument("day", cls=DayArgument, required=False, metavar="[DAY|TRAIN]")
 @click.option("-A", "--all-namespaces", is_flag=True, help="All stacks.")
 @root_option
 @command_options

@@ -124,6 +124,14 @@ _replaces_option = click.option(
 )
 
 
+_together_option = click.option(
+    "--together",
+    multiple=True,
+    metavar="RELEASE",
+    help="A release of this stack that belongs together with this one; repeat. Its own name alone means none.",
+)
+
+
 @click.group(cls=Group)
 def change() -> None:
     """Raise, edit, and review changes."""
@@ -289,6 +297,7 @@ def _external(text: str) -> ExternalRef:
 )
 @click.option("--hotfix", metavar="DEFECT", help="Declare the release a hotfix for this defect.")
 @_replaces_option
+@_together_option
 @schedule_options
 @click.option(
     "--name",
@@ -323,6 +332,7 @@ def new(
     strategy: str | None,
     steps: Sequence[str],
     replaces: str | None = None,
+    together: Sequence[str] = (),
 ) -> None:
     """Draft a change with everything that a CAB asks for, and show it.
 
@@ -346,6 +356,7 @@ def new(
         "risk": {"assessment": assessment} if assessment else None,
         "impact": _impact(security, customers, downtime),
         "hotfix": {"defect": hotfix} if hotfix else None,
+        "together": _existing_releases(app, together),
     }
     if strategy or steps:
         statements["rollbackPlan"] = _plan(drafted, strategy, steps)
@@ -382,6 +393,11 @@ def _replacement(app: App, spec: ChangeRequestSpec, candidate: str | None, chang
     return {"replaces": find_replacement(app, spec.release, spec.environments[0], candidate, change).dump()}
 
 
+def _existing_releases(app: App, names: Sequence[str]) -> list[str]:
+    """Raises NotFoundError, because a typo would keep the whole group waiting."""
+    return [get(app, Release, name).metadata.name for name in sorted(set(names))]
+
+
 def _note_next_steps(app: App, change: ChangeRequest) -> None:
     for step in next_steps(app, change):
         output.note(f"next: {step}")
@@ -412,6 +428,7 @@ def _plan(spec: Mapping[str, Any], strategy: str | None, steps: Sequence[str]) -
 @click.option("--step", "steps", multiple=True, help="A rollback step; repeat, in order. Replaces all steps.")
 @schedule_options
 @_replaces_option
+@_together_option
 @click.option("--normal", is_flag=True, help="Make a standard change a normal one, which people approve.")
 @yes_option
 @command_options
@@ -452,6 +469,8 @@ def _edits(app: App, shown: ChangeRequest, given: Mapping[str, Any]) -> dict[str
         name: given[name] or None for name in ("security", "customers", "downtime") if given[name] is not None
     }:
         statements["impact"] = impact
+    if given.get("together"):
+        statements["together"] = _existing_releases(app, given["together"])
     if given["strategy"] or given["steps"]:
         statements["rollbackPlan"] = _plan(shown.spec.dump(), given["strategy"], given["steps"])
     start, end = given["schedule_start"], given["schedule_end"]

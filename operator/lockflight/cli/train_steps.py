@@ -24,11 +24,19 @@ One that is refused stops no other. Run the command again after an interruption.
 """
 
 
+class DayArgument(click.Argument):
+    """The group names it beside STEP. Otherwise, the usage of each step would have it, too."""
+
+    def get_usage_pieces(self, ctx: click.Context) -> list[str]:
+        """Nothing."""
+        return []
+
+
 class TrainGroup(Group):
     """``train [DAY]`` shows a train, and ``train STEP`` steers it."""
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, invoke_without_command=True, subcommand_metavar="[STEP]", **kwargs)
+        super().__init__(*args, invoke_without_command=True, subcommand_metavar="[DAY|TRAIN|STEP]", **kwargs)
         for step in STEPS.values():
             self.add_command(_command(step))
 

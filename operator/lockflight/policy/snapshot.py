@@ -27,6 +27,7 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import Ladder
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.live.manifest_comparison import Drift
+from lockflight.policy.terms.companions import Companions
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest, version_label
 from lockflight.policy.terms.rights import Rights, Signature
 from lockflight.policy.terms.verdicts import Verdict, waiting
@@ -322,6 +323,8 @@ class Snapshot:
     """Where people decide: what stands against the release. Only the operator knows those of deleted objects."""
     recorded_promotions: tuple[RecordedPromotion, ...] = ()
     """The latest promotions to the target according to the audit trail. Only the operator knows them."""
+    companions: Companions | None = None
+    """Before the deployment: the releases that belong together with this one."""
 
     @property
     def assumptions(self) -> frozenset[str]:

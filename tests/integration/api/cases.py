@@ -635,6 +635,13 @@ CASES = [
     Case(
         "ChangeRequest",
         "spec",
+        "together is only allowed in a Normal change that deploys a release, without hotfix: remove it",
+        {"spec.together": ["ledger-1.9.0"]},
+        {"spec.together": ["ledger-1.9.0"], "spec.hotfix": {"defect": "PAY-512"}},
+    ),
+    Case(
+        "ChangeRequest",
+        "spec",
         "hotfix is only allowed in a Normal change with releaseRef: remove it",
         {"spec.hotfix": {"defect": "PAY-512"}},
         {"spec.hotfix": {"defect": "PAY-512"}, "spec.type": "Emergency", "spec.incident": INCIDENT},

@@ -26,6 +26,7 @@ INVARIANTS = {
     18: "what waits for approval stops nothing urgent",
     19: "recommended commands are accepted",
     20: "deleting changes no verdict and no figure",
+    21: "releases that belong together wait for each other",
 }
 
 PRODUCTION, UAT = "production", "uat"

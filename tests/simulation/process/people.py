@@ -229,8 +229,8 @@ class Team:
 
     # Changes
 
-    async def change(self, release: str, kind: str = "Normal", flaw: str = "") -> str | None:
-        """``kind`` is a type, ``Hotfix``, or ``Replacement``."""
+    async def change(self, release: str, kind: str = "Normal", flaw: str = "", together: str = "") -> str | None:
+        """``kind`` is a type, ``Hotfix``, or ``Replacement``. ``together`` is a release that it waits for."""
         if (facts := self._existing(release)) is None or (route := self._route(facts, kind, flaw)) is None:
             return None
         name, now = f"chg-{next(self._numbers)}", self.stage.now().replace(microsecond=0)
@@ -244,6 +244,8 @@ class Team:
             **route,
             **_OMISSIONS.get(flaw, {}),
         }
+        if (companion := self._existing(together)) is not None:
+            spec["together"] = [companion.name]
         if flaw == "schedule" and kind != "Emergency":
             start = self.model.calendar.train(self.model.train_of(facts, None, now)).production + timedelta(hours=3)
             times = {"start": start, "end": start + timedelta(hours=6)}

@@ -88,6 +88,14 @@ def long_history_of(seed: int) -> History:
     return history_of(seed, plots=12)
 
 
+def group_history_of(seed: int) -> History:
+    """The releases of two applications belong together, on the first train and on the next."""
+    author = _Author(seed)
+    steps = [step("approve_rules"), *author.group(), *author.group(author.pick("", "requires the next"))]
+    settings = replace(settings_of(seed), applications=("payments", "ledger"))
+    return History(settings, tuple(author.scattered(steps, author.pick(0, 0, 1, 3))))
+
+
 def settings_of(seed: int) -> Settings:
     pick = random.Random(f"settings {seed}").choice  # noqa: S311 - it has to be repeatable
     applications = pick((("payments",), ("payments", "ledger")))
@@ -221,6 +229,39 @@ class _Author:
         dependent += [*self.to_uat(release), self.change(release), step("wait_for", release=release, environment=UAT)]
         dependent += self.to_production(release, step("sign_off", release=release), step("approve", release=release))
         return self.interleaved(dependent, self.train(other=True))
+
+    def group(self, requirement: str = "") -> Steps:
+        """One of two is in trouble when both are due, or fails. Or something urgent comes while they wait."""
+        pair = payments, ledger = self.label(), self.label()
+        steps = [step("build", release=ledger, other=True)]
+        steps += [step("build", release=payments, flaw=requirement)]
+        steps += [each for release in pair for each in self.to_uat(release)]
+        steps += [step("wait_for", release=ledger, environment=UAT)]
+        for release, other in (pair, pair[::-1]):
+            steps += [step("sign_off", release=release), step("change", release=release, together=other)]
+        troubled, fine = self.pick(pair, pair[::-1])
+        approve, promote = step("approve", release=troubled), step("promote", release=troubled, unless_there=True)
+        again = [step("change", release=troubled, together=fine), approve, promote]
+        fix = self.label()
+        late = [
+            step("build", release=fix, kind="late", other=troubled == ledger),
+            step("change", release=fix, kind="Replacement"),
+        ]
+        late += [step("approve", release=fix), *self.to_uat(fix), step("sign_off", release=fix)]
+        before, after = self.pick(
+            ([promote], [step("restart"), approve]),
+            ([approve], [promote]),
+            ([promote, step("decide", release=troubled, word="Rejected")], again),
+            ([approve, promote, step("fail", release=ledger)], [step("promote", release=ledger, unless_there=True)]),
+            ([approve, promote, *late], [step("promote", release=fix), step("wait_for", release=fix)]),
+            ([promote], [*self.pick(self.emergency, self.rollback)(), approve]),
+            *(([approve, promote, *begins], ends) for begins, ends in (self.pick(*_TWISTS)(self, troubled),) * 2),
+        )
+        steps += [step("approve", release=fine), step("promote", release=fine), *before]
+        steps += [step("wait_for", release=fine), *after, step("wait_for", release=troubled)]
+        # They may have missed their train by now.
+        steps += [step("approve", release=each) for each in pair]
+        return [*steps, *self.aftermath(ledger), *self.aftermath(payments)]
 
     def candidate(self) -> tuple[str, Steps]:
         """A train's release is being tested in UAT."""

@@ -13,7 +13,7 @@ from lockflight.api.promotion import Outcome
 from lockflight.policy import upstream
 from lockflight.policy.changes import emergency, standard, strategies
 from lockflight.policy.environments import clusters, revisions, waves
-from lockflight.policy.gates import GATES, reviews, scans
+from lockflight.policy.gates import GATES, reviews, scans, together
 from lockflight.policy.plans import add_ons, plan
 from lockflight.policy.provenance import judgment
 from lockflight.policy.source import claims
@@ -33,6 +33,7 @@ COMMON = {
 }
 ALSO = {
     reasons.ORDER: (upstream,),
+    reasons.REQUIRES: (together,),
     reasons.SOURCE: (claims,),
     reasons.EVIDENCE: (reviews, scans),
     reasons.BINDING: (plan, add_ons, revisions, clusters, waves),

@@ -665,6 +665,20 @@ spec:
                 maxLength: 256
                 minLength: 1
                 type: string
+              together:
+                description: 'For type Normal: Releases of this stack that belong
+                  together with this one. None starts until all may, they start one
+                  after the other, and a failure stops the rest. Each needs its own
+                  change.'
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                  type: string
+                maxItems: 64
+                minItems: 1
+                type: array
+                x-kubernetes-list-type: set
               type:
                 description: Standard, Normal or Emergency.
                 enum:
@@ -744,6 +758,11 @@ spec:
                 and without hotfix: remove it'
               rule: '!has(self.replaces) || (self.type == ''Normal'' && has(self.releaseRef)
                 && !has(self.hotfix))'
+            - fieldPath: .together
+              message: 'together is only allowed in a Normal change that deploys a
+                release, without hotfix: remove it'
+              rule: '!has(self.together) || (self.type == ''Normal'' && has(self.releaseRef)
+                && !has(self.hotfix) && (!has(self.action) || self.action != ''Remove''))'
             - fieldPath: .releaseRef
               message: 'releaseRef cannot be changed: create another change for another
                 release'

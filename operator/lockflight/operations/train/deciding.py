@@ -13,7 +13,7 @@ from lockflight.operations.errors import CliError, InputError, UnreachableError
 from lockflight.operations.matters import APPROVED, REVIEW, SIGN_OFFS, foreseen_refusal, offered_outcomes
 from lockflight.operations.train.deploying import on_board
 from lockflight.operations.train.listing import Answers, Item, Member, Train
-from lockflight.operations.train.topics import topics_of
+from lockflight.operations.train.topics import health_topics, topics_of
 from lockflight.policy.approvals.failures import describe_replacement, replaced_failures
 from lockflight.policy.changes.emergency import open_debts
 from lockflight.policy.changes.route_status import route_warnings
@@ -68,7 +68,9 @@ def _sign_off(member: Member, promotion: Promotion, item: Item, decider: Decider
     checks = ", ".join(f"{each.name} {each.state.lower()}" for each in promotion.status.verification)
     text = f"sign off in {promotion.spec.environment_ref.name} as {vote.role}" + (f" ({checks})" if checks else "")
     basis = (promotion.metadata.uid, promotion.metadata.generation, digest)
-    return replace(item, text=text, act=act, topics=tuple(_sign_off_topics(member, promotion)), basis=basis)
+    return replace(
+        item, text=text, act=act, topics=tuple(dict.fromkeys(_sign_off_topics(member, promotion))), basis=basis
+    )
 
 
 def _sign_off_topics(member: Member, promotion: Promotion) -> Iterator[str]:
@@ -76,6 +78,7 @@ def _sign_off_topics(member: Member, promotion: Promotion) -> Iterator[str]:
     if member.passenger.replaces:
         yield f"is late, in place of {member.passenger.replaces}"
     yield from route_warnings(member.release, promotion)
+    yield from health_topics(member, [promotion.spec.environment_ref.name])
     yield from map(describe_replacement, replaced_failures(member.release, (promotion,)))
     yield from (f"{each.by} ({each.role}) said not yet: {each.comment}" for each in not_yet(promotion))
 
@@ -112,6 +115,7 @@ def _review(member: Member, change: ChangeRequest, item: Item, decider: Decider,
         return f"reviewed as {role}: {outcome}"
 
     topics = [fate.explain(member.view.zone) for fate in passenger.earlier]
+    topics += health_topics(member, change.spec.environments)
     if passenger.replaces:
         topics.append(f"was late, in place of {passenger.replaces}")
     if outcome is not ReviewOutcome.SUCCESSFUL:

@@ -15,6 +15,7 @@ from lockflight.operations.objects import create, get
 from lockflight.operations.promotions import ensure_promotion, has_ended, requires_change
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import topics_of
+from lockflight.policy.terms.companions import group_of
 
 _STOPPED = (Phase.ABORTED, Phase.REJECTED, Phase.FAILED, Phase.ROLLED_BACK, Phase.EXPIRED)
 
@@ -78,6 +79,7 @@ def _change(member: Member, environment: str) -> Item:
             "reason": f"{member.name} goes to {environment} with train {member.view.train.name}.",
             "risk": {"assessment": answers["assessment"]},
             "impact": {"security": answers["security-impact"]},
+            "together": _group(member, environment, chosen) if answers.get("together") else None,
         }
         spec, called = changes.completed(drafted, statements), changes.default_name(app, member.name, environment)
         changes.check_fit(app, spec, called)
@@ -88,6 +90,14 @@ def _change(member: Member, environment: str) -> Item:
     topics = (*topics_of(member), *(["cannot be rolled back"] if member.release.spec.irreversible() else ()))
     basis = (member.release.metadata.uid, member.release.status.digest, drafted)
     return replace(member.item(text, name), act=act, topics=topics, basis=basis)
+
+
+def _group(member: Member, environment: str, chosen: Sequence[Item]) -> list[str]:
+    """The chosen releases of its stack, and those that were raised with them before an interruption."""
+    stack = member.app.namespace
+    raised = (each for each in member.objects.store.list(ChangeRequest, stack) if environment in each.spec.environments)
+    names = group_of([member.name], [each.release for each in chosen if each.stack == stack], raised)
+    return sorted(names) if len(names) > 1 else []
 
 
 def _environment(member: Member, name: str) -> Environment:

@@ -73,7 +73,7 @@ class Item:
         return canonical_digest([self.key, self.text, list(self.topics), list(self.basis)])
 
 
-@dataclass(frozen=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True, eq=False)
 class Member:
     """A release on the train, with its stack as the person may read it."""
 

@@ -39,6 +39,11 @@ _STEPS: Final = (
         questions=(
             Question(name="assessment", label="What could go wrong, and how you checked", required=True),
             Question(name="security-impact", label="Impact on security", required=True),
+            Question(
+                name="together",
+                label="The releases of each stack belong together: none starts until all may",
+                metavar="",
+            ),
         ),
     ),
     Step(

@@ -7,15 +7,15 @@ from datetime import datetime
 
 from pydantic import ValidationError
 
-from lockflight.api.changerequest import ENDED
+from lockflight.api.changerequest import ENDED, ChangeRequest
 from lockflight.api.in_force import as_written
 from lockflight.api.kinds import RELEASE_CALENDAR
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
 from lockflight.insight.views.train import Standing, TrainView
-from lockflight.operations.changes import cancel_change
+from lockflight.operations.changes import cancel_change, edit_change
 from lockflight.operations.errors import CliError, InputError
 from lockflight.operations.freezes import hold_release, wall_clock
-from lockflight.operations.objects import edit_by_name, invalid, parse
+from lockflight.operations.objects import edit_by_name, get, invalid, parse
 from lockflight.operations.promotions import abort_promotion, has_ended
 from lockflight.operations.session import Session
 from lockflight.operations.train.deploying import on_board
@@ -23,6 +23,7 @@ from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import objections_to
 from lockflight.policy.calendar.times import YEARS, InvalidTime, parse_wall_time, wall_time_to_instant
 from lockflight.policy.calendar.trains import trains
+from lockflight.policy.terms.companions import can_wait_for_others, group_of, is_open, own_names
 
 _WAITING = (Standing.READY, Standing.ON_TRACK, Standing.AT_RISK)
 
@@ -73,8 +74,36 @@ def _unhold(member: Member, usual_reason: str | None) -> Item:
 
 
 def to_drop(train: Train, _answers: Answers) -> Iterator[Item]:
-    """Each release that is not in production yet."""
-    return map(_drop, _not_live(train))
+    """Each release that is not in production yet, or that others wait for."""
+    waiting = _not_live(train)
+    return (_drop(each) for each in train.members if each in waiting or _changes_that_wait_for(each))
+
+
+def _changes_that_wait_for(member: Member) -> list[tuple[ChangeRequest, frozenset[str]]]:
+    """The unused changes that have to be edited for their releases to go without it, each with its group."""
+    store, stack = member.objects.store, member.app.namespace
+    names = _names_of(member)
+    changes = [each for each in store.list(ChangeRequest, stack) if is_open(each) and can_wait_for_others(each)]
+    used = [each for each in changes if each.status.used_by]
+    groups = (
+        (
+            each,
+            group_of(
+                [each.spec.release, *([each.spec.replaces.release] if each.spec.replaces else ())],
+                each.spec.together or (),
+                used,
+            ),
+        )
+        for each in changes
+        if not each.status.used_by and each.spec.release not in names
+    )
+    return [(change, group) for change, group in groups if group & names]
+
+
+def _names_of(member: Member) -> frozenset[str]:
+    return own_names(
+        member.release, member.objects.store.siblings(member.app.namespace, member.release.spec.application)
+    )
 
 
 def _drop(member: Member) -> Item:
@@ -85,15 +114,18 @@ def _drop(member: Member) -> Item:
         if each.spec.environment_ref.name in member.production
         and not (has_ended(each) or each.spec.abort or each.status.execution)
     ]
+    names, others = _names_of(member), _changes_that_wait_for(member)
     changes = [
         each.metadata.name
-        for each in member.changes
-        if not (each.status.phase in ENDED or each.spec.cancel or each.status.used_by)
+        for each in member.objects.store.list(ChangeRequest, app.namespace)
+        if each.spec.release in names and not (each.status.phase in ENDED or each.spec.cancel or each.status.used_by)
     ]
+    edited = ", ".join(each.metadata.name for each, _ in others)
     effects = [
         *([] if member.release.hold else ["put it on hold"]),
         *(f"abort promotion {name}" for name in promotions),
         *(f"cancel change {name}" for name in changes),
+        *([f"take it out of the group in {edited}, which then need new approvals"] if others else ()),
     ]
     if not effects:
         return replace(member.item("is on hold, and has no open change"), is_done=True)
@@ -106,6 +138,12 @@ def _drop(member: Member) -> Item:
             abort_promotion(app, name)
         for name in changes:
             cancel_change(app, name, answers["reason"])
+        for shown, group in others:
+            # Another release may just have been taken off.
+            current = get(app, ChangeRequest, shown.metadata.name)
+            if is_open(current):
+                left = {current.spec.release, *(current.spec.together or group)} - names
+                edit_change(app, shown, {"together": sorted(left)})
         return f"taken off; to let it take a train again, run {app.command(f'unhold {member.name}')}"
 
     return replace(member.item(", ".join(effects)), act=act, basis=(member.release.metadata.uid,))

@@ -1,13 +1,16 @@
 """What has to be discussed before a release goes on with the others."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from lockflight.api.changerequest import ChangePhase
+from lockflight.api.environment import Environment
 from lockflight.operations.train.listing import Member
+from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.environments.health_text import TROUBLE
 
 
 def topics_of(member: Member) -> Iterator[str]:
-    """That somebody has stopped it, that it has failed, or that it may lose its place."""
+    """That somebody has stopped it, that it has failed or crashes, or that it may lose its place."""
     if (hold := member.release.hold) is not None:
         yield f"is on hold: {hold.reason}"
     yield from objections_to(member)
@@ -22,5 +25,17 @@ def objections_to(member: Member) -> Iterator[str]:
         yield f"change {last.metadata.name} was rejected"
     elif last is not None and last.spec.cancel is not None:
         yield f"change {last.metadata.name} was canceled: {last.spec.cancel.reason}"
+    yield from route_warnings(member.release)
     for fate in (*passenger.earlier, *([passenger.fate] if passenger.fate and passenger.fate.is_taken_back else ())):
         yield fate.explain(member.view.zone)
+
+
+def health_topics(member: Member, names: Iterable[str]) -> Iterator[str]:
+    """Where the release runs in these environments, and is not healthy right now."""
+    environments = (member.objects.store.get(Environment, member.app.namespace, name) for name in names)
+    for environment in filter(None, environments):
+        targets = (each for each in environment.status.targets if each.release == member.name)
+        for health in filter(None, map(environment.health_of, targets)):
+            if health.state in TROUBLE:
+                # Without restarts and replicas, which would change the list while it is read.
+                yield f"its health in {environment.metadata.name} is {health.state}"

@@ -93,5 +93,7 @@ def route_rows(change: ChangeRequest) -> Iterator[tuple[str, str]]:
         yield "Route", change.status.route.message
     if change.spec.replaces is not None:
         yield "Late", describe_lateness(change.spec.replaces)
+    if others := [name for name in change.spec.together or () if name != change.spec.release]:
+        yield "Together with", ", ".join(others)
     if warnings := change_warnings(change):
         yield "Warnings", ". ".join(warnings)

@@ -34,7 +34,13 @@ _CLOCKED: Final = gates_where(lambda gate: gate.opens_by is not Opening.PEOPLE)
 """Gates whose ``retry_at`` says when they open, not just when to check again."""
 _NEVER: Final = (reasons.NO_MATCHING_CHANGE, reasons.PLAN_MISSING, reasons.RETIRED)
 """Reasons that nobody can resolve directly: another gate has the cause, or the environment is retired."""
-_OPERATORS: Final = (reasons.PLAN_MISSING, reasons.PLAN_CHANGED, reasons.SOAK_NOT_MEASURED, reasons.TICKET_READING_DUE)
+_OPERATORS: Final = (
+    reasons.PLAN_MISSING,
+    reasons.PLAN_CHANGED,
+    reasons.SOAK_NOT_MEASURED,
+    reasons.TICKET_READING_DUE,
+    reasons.COMPANION_GOES_FIRST,
+)
 """Reasons that the operator resolves by itself."""
 _RENEWABLE: Final = frozenset(
     {

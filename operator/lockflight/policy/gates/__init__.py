@@ -34,6 +34,7 @@ from lockflight.policy.gates import (
     source,
     standard_pattern,
     ticket,
+    together,
     version,
 )
 from lockflight.policy.gates.bypass import emergency_bypass, may_skip_order
@@ -80,7 +81,16 @@ def evaluate_all(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
 
     A gate is open only if it is in all clusters of the environment.
     """
-    return _evaluate_clusters(s, now, assume_approval=False)
+    verdicts = _evaluate_clusters(s, now, assume_approval=False)
+    return verdicts if s.companions is None else _with_companions(s, verdicts, now)
+
+
+def _with_companions(s: Snapshot, verdicts: tuple[NamedVerdict, ...], now: datetime) -> tuple[NamedVerdict, ...]:
+    try:
+        waits = together.wait_for_companions(s, {each.gate: each.verdict for each in verdicts}, now)
+    except Exception as error:  # noqa: BLE001 - a gate that fails is closed, whatever the cause
+        waits = _internal_error(error)
+    return tuple(replace(each, verdict=waits) if waits and each.gate == reasons.REQUIRES else each for each in verdicts)
 
 
 def evaluate_as_approved(s: Snapshot, now: datetime) -> tuple[NamedVerdict, ...]:
@@ -126,8 +136,12 @@ def evaluate_one(name: str, s: Snapshot, now: datetime) -> Verdict:
         exempt = exemption(name, s, now)
         return GATES[name](s, now) if exempt is None else not_applicable(exempt)
     except Exception as error:  # noqa: BLE001 - a gate that fails is closed, whatever the cause
-        message = f"this gate is closed because of an internal error ({describe_exception(error)}): report it"
-        return waiting(reasons.CANNOT_EVALUATE, message)
+        return _internal_error(error)
+
+
+def _internal_error(error: Exception) -> Verdict:
+    message = f"this gate is closed because of an internal error ({describe_exception(error)}): report it"
+    return waiting(reasons.CANNOT_EVALUATE, message)
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,6 +42,7 @@ from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.audit.adverse_events import shown_events
+from lockflight.workflow.gather.companions import companions_of
 from lockflight.workflow.gather.rule_lookup import calendar_of, change_systems_of, standard_change_of, untracked_uses_of
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index, Key, key_of, target_value
@@ -132,7 +133,11 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
         releases_by_name=context.store.siblings(stack, release.spec.application) if release is not None else {},
     )
     environment = {each.metadata.name: each for each in objects.environments}.get(name)
-    return snapshot if environment is None else _with_environment(context, objects, snapshot, environment)
+    if environment is None:
+        return snapshot
+    snapshot = _with_environment(context, objects, snapshot, environment)
+    companions = companions_of(context.store, snapshot)
+    return snapshot if companions is None else replace(snapshot, companions=companions)
 
 
 def _unreadable_references(store: Store, promotion: Promotion) -> dict[str, str]:

@@ -75,6 +75,7 @@ from lockflight.workflow.gather.snapshot import candidate_changes, expected_snap
 from lockflight.workflow.helm.run import waits_for_deployer
 from lockflight.workflow.live.health import check_health_before_start
 from lockflight.workflow.promotion import external, metrics
+from lockflight.workflow.promotion.companions import CheckedGates, check_companions, with_checked_gates
 from lockflight.workflow.promotion.execute import Stage, execute, stage_of
 from lockflight.workflow.promotion.external import reconcile_sign_off
 from lockflight.workflow.promotion.interruptions import report_interruption
@@ -169,7 +170,8 @@ async def _reconcile_waiting(deps: Deps, promotion: Promotion) -> datetime | Non
         async with slot, _sole_writer(deps, promotion, snapshot):
             # It was kept again if the promotion showed that it is queued.
             deps.last_seen.take_snapshot(promotion.metadata.uid)
-            retry_at = await _decide_from_fresh_reads(deps, promotion, may_start=True)
+            checked = await check_companions(deps, snapshot)
+            retry_at = await _decide_from_fresh_reads(deps, promotion, may_start=True, checked=checked)
     # Only now, because a target is not compared while it is reserved.
     _have_new_drift_recorded(deps, snapshot)
     return retry_at
@@ -221,9 +223,13 @@ def _target(snapshot: Snapshot) -> tuple[str, str]:
     return namespace, snapshot.release.spec.application if snapshot.release else ""
 
 
-async def _decide_from_fresh_reads(deps: Deps, promotion: Promotion, *, may_start: bool) -> datetime | None:
+async def _decide_from_fresh_reads(
+    deps: Deps, promotion: Promotion, *, may_start: bool, checked: CheckedGates | None = None
+) -> datetime | None:
     """Decide again with what the API server returns now, because starting and ending cannot be undone."""
     read = await gatherer.gather_fresh(deps, promotion)
+    if may_start:
+        read = with_checked_gates(read, checked or {})
     verdicts, decision = _evaluate(deps, read.snapshot)
     match decision:
         case Wait():

@@ -78,6 +78,7 @@ class Index(StrEnum):
     CHANGES_TO_DECIDE = "changes that may be waiting for somebody's decision"
     PROMOTIONS_UNDER_WAY = "promotions that have started and not ended"
     CHANGES_NAMING = "changes that name a release, whatever their status"
+    CHANGES_TOGETHER = "changes whose release belongs together with others in an environment"
 
 
 def _executing(promotion: Promotion) -> Iterable[str]:
@@ -127,6 +128,8 @@ def _change_entries(change: ChangeRequest) -> Iterable[tuple[Index, str]]:
         yield Index.CHANGES_FOR, name
         if change.spec.access:
             yield Index.ACCESS_FOR, name
+        if change.spec.together:
+            yield Index.CHANGES_TOGETHER, name
     for namespace in dict.fromkeys(opening.namespace for opening in change.status.openings or ()):
         yield Index.OPENINGS_IN, namespace
     if change.spec.release:
@@ -256,6 +259,7 @@ _LOOKUP_INDEXES = frozenset(
         Index.CHANGES_NAMING,
         Index.CHANGES_SCHEDULED,
         Index.CHANGES_TO_DECIDE,
+        Index.CHANGES_TOGETHER,
         Index.BULK_CHANGES_FOR,
         Index.PROMOTIONS_UNDER_WAY,
         Index.RELEASES_REQUIRING,
@@ -337,6 +341,7 @@ def _promotion(promotion: Promotion) -> object:
     return (
         status.phase,
         gates_seen_by_peers(promotion) if waiting else (),
+        any(each.reason in reasons.WAITS_FOR_COMPANIONS for each in status.gates),
         status.sign_offs,
         status.uncounted_sign_offs,
         promotion.metadata.annotations.get(CHECK_CONFIGURATION_ANNOTATION),

@@ -81,6 +81,8 @@ def started(facts: Facts, promotion: Promotion, change: Change | None, now: date
         facts.reached.add((1, f"a start on {route}" if route.startswith("route") else route))
         if (case.is_emergency or promotion.is_rollback) and _waiting_for_approval(facts, promotion, now):
             facts.reached.add((18, "an urgent start"))
+        if change is not None and "together" in change.spec and not promotion.is_rollback:
+            facts.reached.add((21, "a start in a group"))
         if promotion.is_rollback and target.runs not in (None, promotion.release):
             promotion.undoes = target.runs
             facts.set_back(target.runs, "the start of a rollback", is_certain=False)

@@ -38,7 +38,11 @@ class Obstacle(NamedTuple):
 class Case:
     """One promotion at one time, in one reading."""
 
-    def __init__(self, facts: Facts, promotion: Promotion, now: datetime, *, is_strict: bool) -> None:
+    def __init__(
+        self, facts: Facts, promotion: Promotion, now: datetime, *, is_strict: bool, is_alone: bool = False
+    ) -> None:
+        self.is_alone = is_alone
+        """Whether the releases that it belongs together with are left out."""
         self.facts, self.promotion, self.now, self.is_strict = facts, promotion, now, is_strict
         self.reading = Reading(facts, now, is_strict)
         self.release, self.environment = promotion.release, promotion.environment
@@ -129,6 +133,8 @@ class Case:
                 yield from self._freezes()
         if self.is_production and not self.is_back_out:
             yield from self._change()
+        if self.is_production and not self.is_alone:
+            yield from self._companions()
 
     def _relies_on(self, rule: str) -> bool:
         own = (BASELINE, OWN_RULES) if self.is_production else (UAT, "uat baseline")
@@ -300,6 +306,58 @@ class Case:
                 is_whole = self.is_strict or (self.target.runs is not None and _meets(self.target.runs, each))
                 if is_about_it and is_whole and not _meets(self.release, each):
                     yield Obstacle(3, "dependent", f"{application} requires {each['version']}")
+
+    def _companions(self) -> Iterator[Obstacle]:
+        """There are two applications. Rollbacks, emergencies, hotfixes, and standard changes wait for nobody."""
+        change, facts = self.change, self.facts
+        if self.promotion.is_rollback or change is None or change.type != "Normal" or "hotfix" in change.spec:
+            return
+        named = [facts.releases[name] for name in change.spec.get("together", ())]
+        others = [each for each in facts.changes.values() if "together" in each.spec and each is not change]
+        if self.is_strict and any(each.release not in named and not each.is_closed for each in others):
+            yield Obstacle(17, "doubt", "another change may put it into a group")
+        for each in named if self.is_strict or not self._is_done(self.release) else ():
+            if problem := self._problem_with(each):
+                yield Obstacle(21, f"a companion {problem}", f"it belongs together with {each.name}, which {problem}")
+
+    def _is_done(self, release: Release) -> bool:
+        target = self.facts.target(release, PRODUCTION)
+        if target.runs not in target.verified or target.runs.order < release.order:
+            return False
+        own = (each for each in self.facts.promotions.values() if each.release.application == release.application)
+        is_settled = not any(each.is_open and each.environment == PRODUCTION for each in own)
+        return not self.is_strict or (is_settled and not target.is_broken and target.started[-1].phase == "Succeeded")
+
+    def _problem_with(self, named: Release) -> str:
+        """Any higher version stands in for it."""
+        own = [
+            each
+            for each in self.facts.promotions.values()
+            if (each.release.application, each.environment) == (named.application, PRODUCTION)
+            and each.release.order >= named.order
+        ]
+        if self._is_done(named):
+            return "was deleted" if self.is_strict and named.was_deleted else ""
+        if any(each.phase in EXECUTING and each.is_open for each in own):
+            return "is being deployed"
+        waiting = [each for each in own if each.is_open and not each.started and not each.is_rollback]
+        cases = (Case(self.facts, each, self.now, is_strict=self.is_strict, is_alone=True) for each in waiting)
+        ready = [each for each in cases if {o.kind for o in each.obstacles()} <= {"requirement", "dependent"}]
+        if not ready:
+            return "has failed" if any(each.started for each in own) else "may not start"
+        return "may go first" if self.is_strict and not self._goes_before(ready[0], own) else ""
+
+    def _goes_before(self, other: "Case", attempts: list[Promotion]) -> bool:
+        """By what the other requires, or else by name."""
+        if len(attempts) > 1 or any(
+            "requires" in each.spec for each in filter(None, (self.target.runs, other.target.runs))
+        ):
+            return False
+        required = other.release.spec.get("requires", ())
+        if not all(_meets(self.release, each) for each in required) or "requires" in self.release.spec:
+            return False
+        waits_for_this = any(each.kind == "requirement" for each in other.obstacles())
+        return waits_for_this or self.release.application < other.release.application
 
     def _way_back(self) -> Iterator[Obstacle]:
         release, applied = self.release, [each for _, each in self.target.actions if each is not None]

@@ -1,0 +1,159 @@
+"""Releases that belong together: none starts until all may, one goes at a time, and a failure stops the rest.
+
+This only ever closes gate Requires. Each release still needs its own change, and all its own gates. See ADR 0300.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from lockflight.api import reasons
+from lockflight.api.promotion import GateStatus, Outcome, Phase, WaitingFor
+from lockflight.api.release import Release
+from lockflight.policy.environments.related_applications import required_version
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.commands import promote_command
+from lockflight.policy.terms.companions import Companion, Companions, Progress, closed_gates, has_ended
+from lockflight.policy.terms.gate_traits import TRAITS, Opening
+from lockflight.policy.terms.internal_errors import internal_error_of
+from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, waiting
+from lockflight.policy.terms.versions import in_version_range
+
+
+def wait_for_companions(s: Snapshot, verdicts: Mapping[str, Verdict], now: datetime) -> Verdict | None:
+    """The verdict of gate Requires if the promotion could start, but has to wait for its group.
+
+    As long as other gates are closed, it says nothing, so that people see what the release itself lacks.
+    """
+    group, own = s.companions, verdicts[reasons.REQUIRES]
+    is_ready = all(each.open for gate, each in verdicts.items() if gate != reasons.REQUIRES)
+    if group is None or s.release is None or not is_ready or own.reason == reasons.CANNOT_EVALUATE:
+        return None
+    for name, change in group.unknown.items():
+        message = f"it belongs together with {name}, which does not exist in {s.stack}"
+        advice = f"create it, or correct the list with lockflight -n {s.stack} change edit {change} --together RELEASE"
+        return _for_people(waiting(reasons.COMPANION_NOT_READY, f"{message}: {advice}"), now)
+    obstacles = [verdict for each in group.others if (verdict := _obstacle(s, each, now)) is not None]
+    if obstacles:
+        # A failure comes first, then what people have to do, then the latest time.
+        first = max(obstacles, key=lambda v: (v.reason == reasons.COMPANION_FAILED, not v.opens_at, v.opens_at or now))
+        more = f" ({len(obstacles) - 1} more cannot start either)" if len(obstacles) > 1 else ""
+        return replace(first, message=first.message + more)
+    return _turn(s.release, group, now)
+
+
+def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | None:
+    name, promotion = companion.release.metadata.name, companion.promotion
+    subject = f"it belongs together with {name}"
+    environment = s.promotion.spec.environment_ref.name
+    way_out = "to go without it, " + (
+        f"run lockflight -n {s.stack} train drop {name} --train {trains[0].name} --reason WHY"
+        if (trains := companion.release.status.trains)
+        else "take it out of spec.together in the changes of the others, and cancel its own"
+    )
+    if companion.progress is Progress.FAILED:
+        message = f"{subject}, which has failed in {environment} or was taken back: promote a fix; {way_out}"
+        return _for_people(waiting(reasons.COMPANION_FAILED, message), now)
+    if companion.progress is Progress.NOT_PROMOTED and promotion is None:
+        command = promote_command(s.stack, name, environment)
+        return _for_people(
+            waiting(reasons.COMPANION_NOT_READY, f"{subject}, which is not promoted yet: {command}"), now
+        )
+    if promotion is None or companion.progress in (Progress.UNDER_WAY, Progress.DONE):
+        return None
+    why = f"lockflight -n {s.stack} why {promotion.metadata.name}"
+    if companion.progress is Progress.NOT_PROMOTED:
+        ending = promotion.status.phase if has_ended(promotion) else Phase.ABORTED
+        return _for_people(
+            waiting(reasons.COMPANION_NOT_READY, f"{subject}, whose promotion is {ending}: see {why}; {way_out}"), now
+        )
+    stored = () if internal_error_of(promotion) else promotion.status.gates
+    gates = stored if companion.checked_gates is None else companion.checked_gates
+    if not gates:
+        return _for_people(
+            waiting(reasons.COMPANION_NOT_READY, f"{subject}, whose gates are not evaluated yet: see {why}"), now
+        )
+    # A status is about an earlier time, above all in a forecast.
+    closed = [each for each in closed_gates(gates) if companion.checked_gates or not _has_opened(each, now)]
+    if not closed:
+        return None
+    message = f"{subject}, which waits for {', '.join(each.name for each in closed)}: see {why}"
+    times = [time for each in closed if (time := _opens_at(each)) is not None and time > now]
+    if len(times) == len(closed):
+        return replace(waiting(reasons.COMPANION_NOT_READY, message, now + RECHECK_INTERVAL), opens_at=max(times))
+    return _for_people(waiting(reasons.COMPANION_NOT_READY, message), now)
+
+
+def _opens_at(gate: GateStatus) -> datetime | None:
+    is_timed = gate.name in TRAITS and TRAITS[gate.name].opens_by is not Opening.PEOPLE
+    return gate.retry_at if is_timed and gate.outcome is Outcome.WAITING else None
+
+
+def _has_opened(gate: GateStatus, now: datetime) -> bool:
+    return (time := _opens_at(gate)) is not None and time <= now
+
+
+def _for_people(verdict: Verdict, now: datetime) -> Verdict:
+    task = WaitingFor(who="delivery team", what=verdict.message[:1024])
+    return replace(verdict, retry_at=now + RECHECK_INTERVAL, waiting_for=(task,))
+
+
+def _turn(release: Release, group: Companions, now: datetime) -> Verdict | None:
+    """All may start. The verdict unless this release is the next one."""
+    first = next((each.release for each in group.others if each.progress is Progress.UNDER_WAY), None)
+    if first is None:
+        pending = [(not each.is_retry, each.release) for each in group.others if each.progress is Progress.WAITING]
+        # What has failed before goes first, so that it can still stop the rest.
+        preferred = sorted(
+            [*pending, (not group.is_retry, release)], key=lambda each: (each[0], each[1].spec.application)
+        )
+        order, stuck = _deployment_order([each for _, each in preferred], group.running, group.unverified)
+        if stuck and release in order:
+            names = ", ".join(each.metadata.name for each in stuck)
+            message = f"it belongs together with {names}, whose requirements no order meets: see gate Requires there"
+            return _for_people(waiting(reasons.COMPANION_NOT_READY, message), now)
+        if stuck:
+            return _without_order(release, order, now)
+        first = order[0]
+    if first is release:
+        return None
+    message = f"it belongs together with {first.metadata.name}, which goes first: wait until that is verified"
+    return waiting(reasons.COMPANION_GOES_FIRST, message, now + RECHECK_INTERVAL)
+
+
+def _without_order(release: Release, before: Sequence[Release], now: datetime) -> Verdict:
+    after = f", even after {', '.join(each.metadata.name for each in before)}" if before else ""
+    required = ", ".join(f"{each.application} {each.version}" for each in release.spec.requires) or "nothing"
+    message = (
+        f"{release.metadata.name} does not fit what runs here{after}, so none of its group starts: it requires "
+        f"{required}, and what runs has to accept version {release.spec.version}. Promote what is missing first; "
+        "if two can only be updated at once, make them components of one release"
+    )
+    return _for_people(waiting(reasons.COMPANIONS_WITHOUT_ORDER, message), now)
+
+
+def _deployment_order(
+    releases: Sequence[Release], running: Mapping[str, Release], unverified: frozenset[str]
+) -> tuple[list[Release], list[Release]]:
+    """An order in which gate Requires lets each release in, as close as possible to the given one, and those left over.
+
+    Requirements are between pairs, so taking the first that fits never rules out another.
+    """
+    order, left, state, unusable = list[Release](), list(releases), dict(running), set(unverified)
+    while fitting := next((each for each in left if _fits(each, state, unusable)), None):
+        order.append(fitting)
+        left.remove(fitting)
+        state[fitting.spec.application] = fitting
+        unusable.discard(fitting.spec.application)
+    return order, left
+
+
+def _fits(release: Release, running: Mapping[str, Release], unverified: set[str]) -> bool:
+    spec = release.spec
+    has_what_it_needs = all(
+        each.application in running.keys() - unverified
+        and in_version_range(running[each.application].spec.version, each.version)
+        for each in spec.requires
+    )
+    ranges = (required_version(other, spec.application) for name, other in running.items() if name != spec.application)
+    return has_what_it_needs and all(in_version_range(spec.version, each) for each in ranges if each is not None)

@@ -1,0 +1,144 @@
+"""Which releases belong together, and how far each of them is in an environment. See ADR 0300."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import Final
+
+from lockflight.api import reasons
+from lockflight.api.analysis import AnalysisState
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import ChangeType
+from lockflight.api.environment import TargetStatus
+from lockflight.api.promotion import Action, GateStatus, Outcome, Phase, Promotion
+from lockflight.api.release import Release
+from lockflight.policy.terms.versions import version_order
+
+_VERIFIED: Final = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
+
+
+class Progress(Enum):
+    """How far a release of a group is."""
+
+    NOT_PROMOTED = auto()
+    WAITING = auto()
+    UNDER_WAY = auto()
+    DONE = auto()
+    FAILED = auto()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Companion:
+    """Another application of the group."""
+
+    release: Release
+    progress: Progress
+    promotion: Promotion | None = None
+    is_retry: bool = False
+    """Whether an earlier deployment has begun, and has not stayed."""
+    checked_gates: tuple[GateStatus, ...] | None = None
+    """Its gates as they were just evaluated. None: those in the promotion's status have to do."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Companions:
+    """The group of a release that has not started yet."""
+
+    others: tuple[Companion, ...]
+    unknown: Mapping[str, str] = field(default_factory=dict)
+    """The releases that do not exist, each with a change that names it."""
+    is_retry: bool = False
+    running: Mapping[str, Release] = field(default_factory=dict)
+    """What runs in the environment, by application."""
+    unverified: frozenset[str] = frozenset()
+
+
+def can_wait_for_others(change: ChangeRequest) -> bool:
+    """Whether it is an ordinary normal change. Emergencies, hotfixes, patterns, and removals wait for nobody."""
+    spec = change.spec
+    return spec.type is ChangeType.NORMAL and bool(spec.release) and spec.hotfix is None and not spec.removes
+
+
+def is_open(change: ChangeRequest) -> bool:
+    """Whether it has neither ended nor been canceled."""
+    return change.spec.cancel is None and not (change.status.phase is not None and change.status.phase.ended)
+
+
+def own_names(release: Release, releases: Mapping[str, Release]) -> frozenset[str]:
+    """The names under which a list may mean the release: its own, and those of the candidates that it replaces."""
+    names, pending = set[str](), [release.metadata.name]
+    while pending:
+        names.add(name := pending.pop())
+        rows = releases[name].status.trains if name in releases else ()
+        pending += [row.replaces for row in rows if row.replaces and row.replaces not in names]
+    return frozenset(names)
+
+
+def group_of(names: Collection[str], own_list: Collection[str], changes: Iterable[ChangeRequest]) -> frozenset[str]:
+    """The releases that one with these ``names`` belongs with, itself included. ``own_list`` is that of its change.
+
+    Lists that share a release form one group. A change that was used cannot be corrected anymore, so its list only
+    counts for a release that has none of its own.
+    """
+    group = frozenset((*names, *own_list))
+    lists = [
+        {each.spec.release, *each.spec.together}
+        for each in changes
+        if each.spec.together and is_open(each) and not (each.status.used_by and own_list)
+    ]
+    while overlapping := [each for each in lists if each & group and not each <= group]:
+        group = group.union(*overlapping)
+    return group
+
+
+def find_companion(
+    named: Release, releases: Mapping[str, Release], promotions: Sequence[Promotion], targets: Sequence[TargetStatus]
+) -> Companion:
+    """How far an application is. Any higher version, such as a late fix, stands in for the ``named`` one.
+
+    ``promotions`` and ``targets`` are those of the application in the environment.
+    """
+    lowest = version_order(named.spec.version)
+    deployments = [
+        (promotion, release)
+        for promotion in sorted(promotions, key=lambda each: str(each.metadata.creation_timestamp or ""))
+        if promotion.spec.action is Action.DEPLOY
+        and (release := releases.get(promotion.spec.release_ref.name)) is not None
+        and version_order(release.spec.version) >= lowest
+    ]
+    begun = [(p.status.execution.started_at, p, release) for p, release in deployments if p.status.execution]
+    _, last, deployed = max(reversed(begun), key=lambda each: each[0], default=(None, None, named))
+    if last is not None and any(each.spec.action is not Action.DEPLOY and _is_wanted(each) for each in promotions):
+        return Companion(release=deployed, promotion=last, progress=Progress.FAILED)
+    if last is not None and not has_ended(last) and last.status.phase not in _VERIFIED:
+        return Companion(release=deployed, promotion=last, progress=Progress.UNDER_WAY)
+    is_in_place = bool(targets) and all(each.verified_at and version_order(each.version) >= lowest for each in targets)
+    if is_in_place and (last is None or last.status.phase is Phase.ROLLED_BACK or _has_passed(last)):
+        return Companion(release=deployed, promotion=last, progress=Progress.DONE)
+    if waiting := [(p, release) for p, release in deployments if _is_wanted(p) and not p.status.execution]:
+        promotion, release = min(waiting, key=lambda each: len(closed_gates(each[0].status.gates)))
+        return Companion(release=release, promotion=promotion, progress=Progress.WAITING, is_retry=last is not None)
+    if last is not None:
+        return Companion(release=deployed, promotion=last, progress=Progress.FAILED)
+    ended, release = deployments[-1] if deployments else (None, named)
+    return Companion(release=release, promotion=ended, progress=Progress.NOT_PROMOTED)
+
+
+def has_ended(promotion: Promotion) -> bool:
+    """Whether it is in a final phase."""
+    return promotion.status.phase is not None and promotion.status.phase.final
+
+
+def _is_wanted(promotion: Promotion) -> bool:
+    return not has_ended(promotion) and not promotion.spec.abort
+
+
+def _has_passed(promotion: Promotion) -> bool:
+    watch = promotion.status.watch
+    return promotion.status.phase in _VERIFIED and not (watch is not None and watch.state is AnalysisState.FAILED)
+
+
+def closed_gates(gates: Iterable[GateStatus]) -> list[GateStatus]:
+    """The gates that keep a release from starting once its turn has come. The order answers for gate Requires."""
+    closed = (each for each in gates if each.outcome not in (Outcome.PASSED, Outcome.NOT_APPLICABLE))
+    return [each for each in closed if each.name != reasons.REQUIRES or each.reason == reasons.CANNOT_EVALUATE]

@@ -1,0 +1,47 @@
+"""Before a release of a group starts, the gates of the others are evaluated again: their status may be out of date."""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import replace
+
+from lockflight.api.promotion import GateStatus
+from lockflight.policy.gates import evaluate_all
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.companions import Progress
+from lockflight.policy.terms.verdicts import without_rechecks
+from lockflight.ports.errors import GoneError
+from lockflight.workflow.gather import gatherer
+from lockflight.workflow.gather.gatherer import Gathered
+from lockflight.workflow.promotion.phases import status_with_gates
+from lockflight.workflow.runtime.deps import Deps
+
+CheckedGates = Mapping[str, tuple[GateStatus, ...]]
+"""By the UID of the promotion."""
+
+
+async def check_companions(deps: Deps, snapshot: Snapshot) -> CheckedGates:
+    """The gates of those that still wait. Raises PortError.
+
+    For the first release of the group, all is read from the API server. Later, that would take quadratic time.
+    """
+    others = snapshot.companions.others if snapshot.companions else ()
+    has_begun = any(each.progress is Progress.DONE for each in others)
+    gather, checked = gatherer.gather_cached if has_begun else gatherer.gather_fresh, {}
+    for promotion in (each.promotion for each in others if each.promotion and each.progress is Progress.WAITING):
+        with suppress(GoneError):
+            theirs, now = (await gather(deps, promotion)).snapshot, deps.clock.now()
+            verdicts = without_rechecks(evaluate_all(theirs, now), now)
+            checked[promotion.metadata.uid] = status_with_gates(promotion.status, theirs, verdicts).gates
+    return checked
+
+
+def with_checked_gates(read: Gathered, checked: CheckedGates) -> Gathered:
+    """What was read for a start. Whoever was not checked has no gates, and so keeps the group waiting."""
+    group = read.snapshot.companions
+    if group is None:
+        return read
+    others = tuple(
+        replace(each, checked_gates=checked.get(each.promotion.metadata.uid, ())) if each.promotion else each
+        for each in group.others
+    )
+    return replace(read, snapshot=replace(read.snapshot, companions=replace(group, others=others)))

@@ -1,0 +1,77 @@
+"""The order of a group, and which changes form one."""
+
+from dataclasses import replace
+
+import pytest
+
+from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.common import Meta
+from lockflight.api.promotion import GateStatus, Outcome, Promotion
+from lockflight.api.release import Release
+from lockflight.policy.gates.together import wait_for_companions
+from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.companions import Companion, Companions, Progress, group_of
+from lockflight.policy.terms.verdicts import passed
+from tests.unit.cli import fakes
+
+OPEN = (GateStatus(name="Hold", outcome=Outcome.PASSED, reason="Passed"),)
+
+
+def release(application, version, **requires):
+    required = [{"application": name, "version": allowed} for name, allowed in requires.items()]
+    parsed = Release.model_validate(fakes.release(version, application=application, requires=required))
+    return parsed.with_fields(metadata=Meta(name=f"{application}-{version}", namespace="payments"))
+
+
+def verdicts(group, running):
+    """The reason of each release, if all other gates are open for all of them."""
+    promotion = Promotion.model_validate(fakes.promotion("1.0.0", "production"))
+    found = {}
+    for own in group:
+        waits = Companion(release=own, promotion=promotion, progress=Progress.WAITING, checked_gates=OPEN)
+        others = tuple(replace(waits, release=each) for each in group if each is not own)
+        companions = Companions(others=others, running={each.spec.application: each for each in running})
+        s = Snapshot("payments", promotion, own, companions=companions)
+        verdict = wait_for_companions(s, {"Requires": passed()}, fakes.NOW)
+        found[own.spec.application] = verdict and verdict.reason
+    return found
+
+
+def test_what_would_break_a_running_dependent_goes_after_it_although_that_requires_it():
+    running = [release("api", "1.0.0"), release("web", "1.0.0", api="<2")]
+    group = [release("api", "2.0.0"), release("web", "2.0.0", api=">=1")]
+    assert verdicts(group, running) == {"api": "CompanionGoesFirst", "web": None}
+
+
+def test_nobody_starts_if_two_can_only_be_updated_at_once():
+    running = [release("api", "1.0.0"), release("web", "1.0.0")]
+    group = [release("api", "2.0.0", web=">=2"), release("web", "2.0.0", api=">=2"), release("admin", "1.0.0")]
+    stuck = dict.fromkeys(("api", "web"), "CompanionsWithoutOrder")
+    assert verdicts(group, running) == {**stuck, "admin": "CompanionNotReady"}
+
+
+def change(name, together, **status):
+    raw = fakes.change(name, **status)
+    raw["spec"] |= {"releaseRef": {"name": name}, "together": together}
+    return ChangeRequest.model_validate(raw)
+
+
+USED = {
+    "usedBy": [
+        {"environment": "production", "promotionUID": "p", "planDigest": fakes.DIGEST, "at": "2026-11-24T10:00:00Z"}
+    ]
+}
+
+
+@pytest.mark.parametrize(
+    ("own_list", "changes", "group"),
+    [
+        ([], [change("b", ["a"]), change("c", ["b"]), change("x", ["y"])], "abc"),
+        ([], [change("b", ["a"], phase="Rejected")], "a"),
+        (["b"], [change("b", ["a", "c"], phase="Rejected")], "ab"),
+        ([], [change("b", ["a", "c"], **USED)], "abc"),
+        (["b"], [change("b", ["a", "c"], **USED)], "ab"),
+    ],
+)
+def test_lists_that_share_a_release_form_one_group(own_list, changes, group):
+    assert group_of(["a"], own_list, changes) == set(group)
