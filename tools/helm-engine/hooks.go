@@ -95,8 +95,7 @@ func (c *kubeClient) continueHooks(configuration *action.Configuration, event re
 		first = len(hooksFor(own, eventOf(own, "pre")))
 	}
 	progress.finished = max(progress.finished, first)
-	end := first + len(hooks)
-	if progress.finished > end || (progress.finished == end && progress.state != hookIdle) {
+	if progress.isPast(first + len(hooks)) {
 		// The hooks of the next event have begun, and may have the same objects.
 		return nil
 	}

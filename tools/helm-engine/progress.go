@@ -58,6 +58,11 @@ func progressOf(revision *releasev1.Release) progress {
 
 func (p *progress) advance() { p.finished, p.state = p.finished+1, hookIdle }
 
+// IsPast tells whether a hook has begun that comes after the first count.
+func (p *progress) isPast(count int) bool {
+	return p.finished > count || (p.finished == count && (p.state == hookStarted || p.state == hookFailed))
+}
+
 func (p *progress) repeat(position int) {
 	if !slices.Contains(p.repeated, position) && len(p.repeated) < maxRepeated {
 		p.repeated = append(p.repeated, position)

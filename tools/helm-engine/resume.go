@@ -47,8 +47,11 @@ func (c *kubeClient) finish(configuration *action.Configuration, timeout time.Du
 	if err := c.runHooks(configuration, eventOf(own, "pre"), timeout); err != nil {
 		return err
 	}
-	if err := c.applyRevision(timeout); err != nil {
-		return err
+	// Once the last hooks have begun, all objects were ready. A Job among them may be gone, and would run again.
+	if !c.history.progress.isPast(len(hooksFor(own, eventOf(own, "pre")))) {
+		if err := c.applyRevision(timeout); err != nil {
+			return err
+		}
 	}
 	if err := c.runHooks(configuration, eventOf(own, "post"), timeout); err != nil {
 		return err

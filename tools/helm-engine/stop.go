@@ -23,6 +23,9 @@ import (
 // How long a Job or a pod may take to disappear, beyond the time that its manifest gives it to stop.
 const hookDeletion = 2 * time.Minute
 
+// The same for the way back, whose own time is running. It is above the default grace period.
+const hookDeletionOnWayBack = 45 * time.Second
+
 var errStillRuns = errors.New("it is left from an earlier run, and its pods have not stopped")
 
 // Stop ends all hooks and tests of a release that still run, and returns when their pods are gone.
@@ -219,7 +222,11 @@ func (c *kubeClient) waitForPods(hook *resource.Info) error {
 }
 
 func (c *kubeClient) untilStopped(hook *resource.Info, hasStopped func() (bool, error)) error {
-	for deadline := time.Now().Add(hookDeletion + gracePeriod(hook)); time.Now().Before(deadline); pause(c.session.ctx) {
+	limit := hookDeletionOnWayBack
+	if c.goesForward {
+		limit = hookDeletion
+	}
+	for deadline := time.Now().Add(limit + gracePeriod(hook)); time.Now().Before(deadline); pause(c.session.ctx) {
 		stopped, err := hasStopped()
 		if err != nil {
 			return objectError(hook, err)

@@ -102,6 +102,15 @@ async def test_a_hook_for_two_events_runs_once_for_each(app: App) -> None:
     assert (result.outcome, result.repeated_hooks, jobs(app)) == (HelmOutcome.SUCCEEDED, (), {})
 
 
+async def test_objects_are_not_applied_again_once_the_last_hooks_have_begun(app: App) -> None:
+    objects = (job(), hook("after", "post-install", pod=NEVER_READY))
+    pod = await interrupt(app, app.attempt(*objects))
+    app.cluster.kubectl("-n", app.namespace, "delete", "job", "work")
+    await let_finish(app, pod)
+    await app.deploy(*objects, options=ApplyOptions(resumes=1))
+    assert set(jobs(app)) == {"after"}
+
+
 async def test_a_hook_that_is_gone_runs_again_and_is_named(app: App) -> None:
     objects = (config_map(), hook("migrate", "pre-install", pod=NEVER_READY))
     await interrupt(app, app.attempt(*objects))

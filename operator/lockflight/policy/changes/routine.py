@@ -5,7 +5,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from lockflight.api.common import BREAK_GLASS_ANNOTATION, Manifest
-from lockflight.api.environment import DriftStatus, Environment, TargetStatus
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.routine import (
     RESTARTED_ANNOTATION,
     RESTARTED_BY_ANNOTATION,

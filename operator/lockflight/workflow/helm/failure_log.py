@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
 
 from lockflight.api.common import Manifest
 from lockflight.policy.environments.revisions import newest_revision
@@ -21,8 +20,6 @@ from lockflight.ports.kubernetes import ReadsLogs
 from lockflight.workflow.helm.start_problems import Awaited
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.deps import Deps
-
-_MAX_SECRETS: Final = 32
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,7 +50,7 @@ async def read_failure_log(
 
 async def _secrets(deps: Deps, awaited: Awaited, pod: Manifest) -> list[Manifest]:
     """Those of hooks may be deleted by now, so the revision is read, too."""
-    namespace, names = awaited.namespace, list(dict.fromkeys(secrets_named_by(pod.get("spec"))))[:_MAX_SECRETS]
+    namespace, names = awaited.namespace, dict.fromkeys(secrets_named_by(pod.get("spec")))
     secrets: list[Manifest] = []
     for name in names:
         # One at a time: a list would have all of Helm's storage.

@@ -8,7 +8,8 @@ from typing import Final
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditAction
 from lockflight.api.common import Manifest
-from lockflight.api.environment import DriftStatus, Environment
+from lockflight.api.environment import Environment
+from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.routine import MAX_SCALED, MAX_WRITES, ScaledWorkload, Write
 from lockflight.policy.access.ladder import has_on_call
 from lockflight.policy.audit.chain import AuditEntry

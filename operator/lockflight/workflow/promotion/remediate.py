@@ -93,7 +93,8 @@ async def remediate(run: Run, failure: Failure | None) -> None:
         await run.deps.audit.seal(run.promotion.metadata.namespace, entry)
     kept: list[str] = []
     problems = await _carry_out(run, remediation, kept)
-    if failure.aborted:
+    # An urgent promotion must not wait for a pod on a lost node. Its own hooks wait for their earlier runs.
+    if failure.aborted and not _gives_way(run, failure):
         await stop_hooks(run)
     if problems and await _is_namespace_deleted(run):
         deleted, problems = True, [_namespace_deleted_message(run)]
@@ -342,6 +343,7 @@ async def _undo_component(run: Run, row: ComponentStatus, kept: list[str]) -> st
         action, description = "uninstall", f"uninstall of {row.helm_release}"
         removal = uninstall_component(run, run.component(row.helm_release), kept)
         result = await with_causes(run, Awaited(run.namespace, row.helm_release, "delete"), removal)
+        await record_repeated_hooks(run, row.helm_release, result.repeated_hooks)
     else:
         action, description = "rollback", f"rollback of {row.helm_release} to revision {row.previous_revision}"
         await reclaim_fields(
