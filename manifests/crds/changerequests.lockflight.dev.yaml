@@ -1447,6 +1447,10 @@ spec:
                 description: The command that confirms the first of unmetConditions.
                 maxLength: 2048
                 type: string
+              howToReview:
+                description: The command that reviews this change. Replace the words in capitals.
+                maxLength: 2048
+                type: string
               inUse:
                 description: True in phases Implement and Review. The change cannot be deleted then.
                 type: boolean

@@ -671,6 +671,9 @@ class ChangeRequestStatus(Schema):
         ),
     ] = ()
     review: Annotated[tuple[Review, ...], Field(max_length=32, json_schema_extra={"default": []})] = ()
+    how_to_review: Annotated[str, Field(max_length=2048)] | None = Field(
+        None, description="The command that reviews this change. Replace the words in capitals."
+    )
     observed_reviews: SeenDecisions = Field(
         (), description="When each review was first seen, for the minutes of the board."
     )

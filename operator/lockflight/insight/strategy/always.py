@@ -61,7 +61,8 @@ CHANGES: Final = {
     },
     Topic.EMERGENCY: {
         "What it never skips": "It never gets past a failed test, a rejection, or the rules on data and access. In the "
-        "environments that it passes, it waits for the checks. It passes a freeze only as that freeze allows.",
+        "environments that it passes, it waits for the automated verifications after its deployment. "
+        "It passes a freeze only as that freeze allows.",
         "Overdue work": "While its ratification, its review, or anything that it skipped is overdue, only emergency "
         "changes can deploy that application there.",
     },

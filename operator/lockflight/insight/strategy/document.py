@@ -258,7 +258,8 @@ class _Strategy:
             yield facts(*governed)
             yield text(
                 "That includes the minimum rules that all stacks share for its tier, its calendar, and edits of "
-                "freezes. Until an edit is approved, the version before it stays in force. A new freeze or a hold "
+                "freezes. Until an edit is approved, the version before it stays in force. A new freeze, or a "
+                "hold that pauses an environment, "
                 "applies at once, and so does an edit of any environment that is not named here."
             )
         else:

@@ -97,7 +97,8 @@ def describe_stage(stage: Stage) -> Iterator[Statement]:
         yield Statement(topic=Topic.ENTRY, subject="Order", text=text)
     elif (limit := HIGHEST_LEVEL[spec.tier]) is not AccessLevel.ADMIN:
         text = (
-            f"Releases stop while anybody has more than level {limit}, or more than in the environment before. Only "
+            f"Releases stop while anybody has more rights there than level {limit} gives, such as those of an "
+            "administrator, or more rights than in the environment before. Only "
             "declared staff and the cluster's own programs are exempt."
         )
         yield Statement(topic=Topic.PLACE, subject="Limit on access", text=text)

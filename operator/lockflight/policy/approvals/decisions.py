@@ -411,6 +411,13 @@ def how_to_sign_off(promotion: Promotion, role: str) -> str:
     return _append_command(promotion, "signOffs", {"role": role, "decision": "Approved", **plan})
 
 
+def how_to_review(change: ChangeRequest, role: str, outcome: str, *, with_security_impact: bool) -> str:
+    """A kubectl command that reviews this generation of a change. The reviewer replaces the words in capitals."""
+    security = {"securityImpact": "IMPACT"} if with_security_impact else {}
+    review = {"role": role, "outcome": outcome, "summary": "SUMMARY", **security}
+    return _append_command(change, "review", {**review, "generation": change.metadata.generation})
+
+
 def _append_command(
     obj: ChangeRequest | Promotion | StandardChange | RuleObject, entries: str, value: Mapping[str, object]
 ) -> str:

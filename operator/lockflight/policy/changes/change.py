@@ -35,7 +35,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.ballot import Ballot
 from lockflight.policy.approvals.conditions import how_to_confirm, is_enforced_when_seen
-from lockflight.policy.approvals.decisions import change_approvals, how_to_approve
+from lockflight.policy.approvals.decisions import change_approvals, how_to_approve, how_to_review
 from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.approvals.train_window import TrainWindow
 from lockflight.policy.calendar.meetings import end_of_lead_time
@@ -49,8 +49,15 @@ from lockflight.policy.changes.emergency import (
     owes_ratification,
 )
 from lockflight.policy.changes.hotfix import hotfix_approvals
-from lockflight.policy.changes.lifecycle import ChangeState, change_state, missing_statements, roles_required
+from lockflight.policy.changes.lifecycle import (
+    ChangeState,
+    actual_outcome,
+    change_state,
+    missing_statements,
+    roles_required,
+)
 from lockflight.policy.changes.override import override_approvals
+from lockflight.policy.changes.review import owes_security_impact, reviewing_role
 from lockflight.policy.changes.risk import change_base, declared_risk, effective_risk, highest_risk
 from lockflight.policy.changes.route import asks_to_skip_lead_time, replacement_approvals
 from lockflight.policy.changes.strategies import Reversal
@@ -60,6 +67,8 @@ from lockflight.policy.terms.rights import Rights
 from lockflight.policy.terms.verdicts import Verdict
 
 _ONE_LINE: Final = 256
+_NEEDS_REVIEW: Final = (reasons.IMPLEMENTED, reasons.UNAUTHORIZED)
+"""The reasons of a change in phase Review that has no review yet."""
 _READY_PHASES: Final = (ChangePhase.SCHEDULED, ChangePhase.IMPLEMENT, ChangePhase.REVIEW, ChangePhase.CLOSED)
 
 
@@ -164,6 +173,7 @@ def change_status(  # noqa: PLR0913
             missing_approvals=missing,
             uncounted_approvals=uncounted,
             unmet_conditions=unmet or None,
+            how_to_review=_how_to_review(change, effective_environments) if verdict.reason in _NEEDS_REVIEW else None,
             how_to_confirm=how_to_confirm(change, unmet[0]) if unmet else None,
             counted_approvals=count.counted if _is_planned_activity(change) else change.status.counted_approvals,
             missing_statements=statements or None,
@@ -173,6 +183,12 @@ def change_status(  # noqa: PLR0913
         ),
         min(filter(None, (verdict.retry_at, count.next_expiry if missing or unmet else None)), default=None),
     )
+
+
+def _how_to_review(change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment]) -> str:
+    known = (effective_environments[name] for name in change.spec.environments if name in effective_environments)
+    role, outcome = reviewing_role(known) or "ROLE", actual_outcome(change)
+    return how_to_review(change, role, outcome, with_security_impact=owes_security_impact(change))
 
 
 def _includes_production(change: ChangeRequest, effective_environments: Mapping[str, EffectiveEnvironment]) -> bool:
