@@ -78,6 +78,28 @@ async def test_a_build_of_develop_does_not_hide_its_direct_push_from_a_later_ran
     assert judge_commits(merges, Reviews(), asked["branches"])[pushed].verdict.state == "Unreviewed"
 
 
+async def test_a_detour_through_develop_does_not_make_up_for_a_direct_push_to_main(bank):
+    repository = bank.repository
+    pushed = repository.push("main", "dana")
+    repository.push("feature", "sam")
+    repository.review(number := repository.open("feature", "sam", "develop"), "rita")
+    repository.merge(number)
+    merge(repository, "develop")
+    assert (await verdict(bank)).startswith(f"commit {pushed[:12]} came without a pull")
+
+
+@pytest.mark.parametrize("is_whole", [True, False])
+async def test_a_merge_needs_no_approval_only_if_it_carries_whole_pull_requests(bank, is_whole):
+    repository = bank.repository
+    repository.move("part", repository.push("fix", "dana"), "dana")
+    repository.push("fix", "dana")
+    repository.review(number := repository.open("fix", "dana", "develop"), "rita")
+    repository.merge(number)
+    pushed = repository.push_merge("main", "fix" if is_whole else "part", "dana")
+    merge(repository, "develop")
+    assert (await verdict(bank)).startswith("Succeeded" if is_whole else f"commit {pushed[:12]} came without a pull")
+
+
 async def test_a_short_lived_branch_is_reviewed_when_it_is_merged(bank):
     bank.repository.push("release/1.0", "dana")
     merge(bank.repository, "release/1.0", approver="rita")

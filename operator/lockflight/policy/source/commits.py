@@ -27,7 +27,8 @@ def judge_commits(
     """By commit, in the order of ``merges``, in which each precedes its parents. Reviews count in ``branches``."""
     graph, judged = _Graph(merges), dict[str, JudgedCommit]()
     due: dict[str, list[str]] = defaultdict(list)
-    """By commit: the merges and pushes with which it has entered a named branch."""
+    """By commit: the merges and pushes with which it has entered a named branch, or that of the release."""
+    line = _own_line(merges)
     for merge in reversed(merges):
         brought = graph.brought_by(merge)
         unreviewed = [commit for commit in brought if judged[commit].verdict.state is ReviewState.UNREVIEWED]
@@ -40,14 +41,38 @@ def judge_commits(
             # The first pull request that failed to review a commit is the one to look at.
             if verdict.state is not ReviewState.UNREVIEWED or judged[commit].through.pull_request is None:
                 judged[commit] = replace(judged[commit], through=merge, verdict=verdict)
-        for commit in (*merge.commits, *unreviewed) if _was_due(merge, branches) else ():
-            due[commit].append(merge.commits[0])
+        entered = merge.commits if _was_due(merge, branches) else [each for each in merge.commits if each in line]
+        for commit in (*entered, *unreviewed) if entered else ():
+            due[commit].append(entered[0])
     deciding = {id(each.through) for each in judged.values() if each.through is not each.merge}
     for commit, each in judged.items():
         only_carries = each.merge.clean and each.through is each.merge and id(each.merge) not in deciding
-        if only_carries and each.verdict.state is not ReviewState.REVIEWED:
+        lacks_approval = each.verdict.state is not ReviewState.REVIEWED
+        if only_carries and lacks_approval and not _splits_a_pull_request(graph.brought_by(each.merge), judged):
             judged[commit] = replace(each, verdict=MergeVerdict(ReviewState.REVIEWED))
     return {commit: judged[commit] for merge in merges for commit in merge.commits}
+
+
+def _own_line(merges: Sequence[Merge]) -> set[str]:
+    """The commits at which the branch of the release has been, as far as its first parents tell."""
+    line: set[str] = set()
+    following = merges[0].commits[0] if merges else None
+    for merge in merges:
+        if following is not None and following in merge.commits:
+            line.update(merge.commits[merge.commits.index(following) :])
+            following = merge.onto or next(iter(merge.parents or ()), None)
+    return line
+
+
+def _splits_a_pull_request(brought: Collection[str], judged: Mapping[str, JudgedCommit]) -> bool:
+    """Reviewers see only the sum of a pull request's commits, so nobody has reviewed a part of them."""
+    for each in map(judged.__getitem__, brought):
+        pull = each.through.pull_request
+        if pull is None or each.through is each.merge or each.verdict.state is ReviewState.UNREVIEWED:
+            continue
+        if pull.head not in brought and each.through.commits[0] not in brought:
+            return True
+    return False
 
 
 def _was_due(merge: Merge, branches: Collection[str]) -> bool:
