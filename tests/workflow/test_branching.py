@@ -13,6 +13,7 @@ from lockflight.policy.source.commits import judge_commits
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.git_servers import UnprocessableError
 from tests.fakes.git_server import FakeGitServer
+from tests.real_git import RealServer
 from tests.workflow.custody import Audited, exceptions
 
 
@@ -20,6 +21,14 @@ from tests.workflow.custody import Audited, exceptions
 async def bank(fake):
     made = Audited(fake)
     await fake.environment("production", made.production(branches=["main", "release/*"]))
+    made.repository.move("develop", made.repository.first, "dana")
+    return made
+
+
+@pytest.fixture
+async def real_bank(fake, tmp_path):
+    made = Audited(fake, RealServer(tmp_path))
+    await fake.environment("production", made.production())
     made.repository.move("develop", made.repository.first, "dana")
     return made
 
@@ -98,6 +107,39 @@ async def test_a_merge_needs_no_approval_only_if_it_carries_whole_pull_requests(
     pushed = repository.push_merge("main", "fix" if is_whole else "part", "dana")
     merge(repository, "develop")
     assert (await verdict(bank)).startswith("Succeeded" if is_whole else f"commit {pushed[:12]} came without a pull")
+
+
+@pytest.mark.parametrize("case", ["ours", "ours of what runs", "outsider", "clean", "conflict with develop"])
+async def test_carrying_an_unclean_merge_of_the_target_needs_an_approval(real_bank, case):
+    repository, other = real_bank.repository, "develop" if case == "conflict with develop" else "main"
+    work = repository.push("work", "dana")
+    repository.push("fix", "sam", line=3)
+    repository.review(pull := repository.open("fix", "sam", other), "rita")
+    fix = repository.merge(pull)
+    if case == "ours of what runs":
+        assert await verdict(real_bank, "0.9.0") == "Succeeded"
+    tree = repository.merged(work, fix) if case == "clean" else f"{work}^{{tree}}"
+    inner = repository.move("work", repository.commit(tree, [work, fix], "dana"), "dana")
+    repository.review(pull := repository.open("work", "dana", "develop"), "rita")
+    repository.merge(pull)
+    merge(repository, "develop", approver="lee" if case == "outsider" else None)
+    refusal = f"somebody who wrote none of its commits, because it carries merge {inner[:12]}"
+    assert (refusal if case.startswith("ours") else "Succeeded") in await verdict(real_bank)
+
+
+@pytest.mark.parametrize("style", ["merge", "fast-forward"])
+async def test_a_pushed_merge_makes_no_release_of_the_middle_of_a_pull_request(bank, style):
+    repository = bank.repository
+    repository.move("part", middle := repository.push("work", "dana"), "dana")
+    repository.push("work", "dana")
+    merge(repository, "work", approver="rita", style=style)
+    repository.move("main", repository.push_merge("part", "main", "dana"), "dana")
+    if await verdict(bank) != "Succeeded":
+        await bank.waive("payments-1.0.0", repository.first)
+        await bank.settle()
+    assert await bank.world.phase("chg-payments-1.0.0") == "Succeeded"
+    assert await bank.deploy(await bank.release("1.1.0", middle)) == "Waiting"
+    assert "force push" in await bank.message("chg-payments-1.1.0")
 
 
 async def test_a_short_lived_branch_is_reviewed_when_it_is_merged(bank):

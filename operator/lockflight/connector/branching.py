@@ -1,10 +1,11 @@
 """Whether a release lacks what runs because it is from another branch, and not because of a force push."""
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 from lockflight.api.reviews import SourceReading, branch_ref
 from lockflight.connector.commit_reading import Questions
-from lockflight.policy.source.graph import first_parent_line
+from lockflight.policy.source.graph import first_parent_line, walk
 from lockflight.policy.terms.git_refs import is_pattern, matches_branch
 from lockflight.ports.git_servers import Commit
 
@@ -43,11 +44,8 @@ async def _is_whole(questions: Questions, base: str, since: str, dropped: Mappin
     line = first_parent_line(since, lambda sha: dropped[sha].parents if sha in dropped else None)[0]
     end = next(iter(dropped[line[-1]].parents), None)
     if end == base:
-        # A rebase is only known by its newest commit.
-        for sha in reversed(line):
-            if (pull := await server.pull_request(repository, dropped[sha])) is not None:
-                return base not in pull.commits
-        return True
+        is_in_rebase = await _is_in_rebase(questions, base, dropped)
+        return not is_in_rebase and not await _is_in_merged_branch(questions, base, line, dropped)
     for child in (dropped[sha] for sha in line if base in dropped[sha].parents[1:]):
         if (pull := await server.pull_request(repository, child)) and pull.head == base and pull.is_merged_unchanged:
             return True
@@ -55,3 +53,41 @@ async def _is_whole(questions: Questions, base: str, since: str, dropped: Mappin
         return False
     pull = await server.pull_request(repository, commit)
     return pull is not None and matches_branch(pull.base_branch, questions.request.branches)
+
+
+async def _is_in_rebase(questions: Questions, base: str, dropped: Mapping[str, Commit]) -> bool:
+    """A rebase is only known by its newest commit, so each line of first parents is followed to its pull request."""
+    children: dict[str, list[Commit]] = defaultdict(list)
+    for commit in dropped.values():
+        for parent in commit.parents[:1]:
+            children[parent].append(commit)
+    pending = children[base]
+    while pending:
+        pull = await questions.server.pull_request(questions.repository, commit := pending.pop())
+        if pull is None:
+            pending += children[commit.sha]
+        elif base in pull.commits:
+            return True
+    return False
+
+
+async def _is_in_merged_branch(
+    questions: Questions, base: str, line: Sequence[str], dropped: Mapping[str, Commit]
+) -> bool:
+    """Whether a pull request has brought it, and only a pushed merge has made it one of the first parents ``line``."""
+    server, repository = questions.server, questions.repository
+    descendants, is_brought = {base}, False
+    for sha in reversed(walk(line[0], lambda sha: dropped[sha].parents if sha in dropped else None)[0]):
+        commit = dropped[sha]
+        if descendants.isdisjoint(commit.parents):
+            continue
+        descendants.add(sha)
+        if commit.parents[0] not in descendants and (pull := await server.pull_request(repository, commit)):
+            is_brought = pull.head != base and pull.head_branch not in questions.request.branches
+            if is_brought:
+                break
+    for commit in (dropped[sha] for sha in line if is_brought and dropped[sha].parents[1:]):
+        pull = await server.pull_request(repository, commit)
+        if pull is None or not pull.is_merged_unchanged:
+            return True
+    return False

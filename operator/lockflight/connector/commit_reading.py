@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
@@ -84,6 +85,8 @@ class CommitReader:
         self._branches: dict[str, set[str]] = defaultdict(set)
         """By commit: the branches where reviews count that have it as a first parent."""
         self._in_fast_forward: set[str] = set()
+        self._targets: set[str | None] = set()
+        """The branches that the merges so far have entered; None for a merge without a pull request."""
         self._updates: set[str] = set()
         self._pushers: dict[str, str] = {}
 
@@ -100,7 +103,7 @@ class CommitReader:
             is_asked = sha in self._to_ask and sha not in self._in_fast_forward
             merge = self._stored(sha, is_asked=is_asked)
             if merge is None:
-                merge = await self._ask(self._commits[sha]) if is_asked else self._unasked(self._commits[sha])
+                merge = await self._ask(self._commits[sha]) if is_asked else await self._brought(self._commits[sha])
                 yield merge
             if merge.pull_request:
                 done.update(merge.commits[merge.commits.index(sha) :])
@@ -114,7 +117,8 @@ class CommitReader:
             return merge
         if merge.pull_request is not None:
             return merge if not is_asked or matches_branch(merge.pull_request.branch, self._request.branches) else None
-        return None if is_asked or merge.problem or merge.branches or merge.pusher else merge
+        is_unchecked = self._is_carried_merge(self._commits[sha]) and not merge.clean
+        return None if is_asked or is_unchecked or merge.problem or merge.branches or merge.pusher else merge
 
     async def _follow_branch(self, branch: str, since: str) -> None:
         async def commits_of_branch() -> tuple[str | None, Mapping[str, Commit]]:
@@ -137,6 +141,8 @@ class CommitReader:
     def _follow_parents(self, merge: Merge, commit: Commit) -> None:
         """Note which of the older commits have to be asked about."""
         pull = merge.pull_request
+        if pull is not None or commit.parents[1:]:
+            self._targets.add(pull.branch if pull else None)
         if pull is None:
             self._to_ask.update(commit.parents[:1] if merge.problem else commit.parents)
             return
@@ -146,6 +152,18 @@ class CommitReader:
         elif merge.onto:
             line = first_parent_line(commit.sha, partial(_parents, self._commits))[0]
             self._in_fast_forward.update(line[: line.index(merge.onto)] if merge.onto in line else line)
+
+    def _is_carried_merge(self, commit: Commit) -> bool:
+        """Whether a merge inside a pull request may have gone on to a second branch. Only then must it be clean."""
+        return bool(commit.parents[1:]) and len(self._targets) > 1
+
+    async def _brought(self, commit: Commit) -> Merge:
+        """A commit that came in with a pull request."""
+        merge = self._unasked(commit)
+        if self._is_carried_merge(commit) and not merge.clean:
+            with suppress(LastingError):
+                return merge.with_fields(clean=await self._questions.ask(partial(self._is_clean, commit)) or None)
+        return merge
 
     def _unasked(self, commit: Commit) -> Merge:
         pusher = self._pushers.get(commit.sha)

@@ -3,11 +3,17 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import Final
 
 from lockflight.api.reviews import Merge, Reviews, ReviewState
 from lockflight.policy.source.approval import MergeVerdict, judge_merge
 from lockflight.policy.source.chain import authors_in
 from lockflight.policy.terms.persons import BUILT_IN, Persons
+
+_NEEDS_OUTSIDER: Final = (
+    " and needs the approval of somebody who wrote none of its commits, because it carries merge {}, which may undo"
+    " changes of the target branch"
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,14 +34,19 @@ def judge_commits(
     graph, judged = _Graph(merges), dict[str, JudgedCommit]()
     due: dict[str, list[str]] = defaultdict(list)
     """By commit: the merges and pushes with which it has entered a named branch, or that of the release."""
-    line = _own_line(merges)
+    line, undoing = _own_line(merges), set[str]()
     for merge in reversed(merges):
         brought = graph.brought_by(merge)
         unreviewed = [commit for commit in brought if judged[commit].verdict.state is ReviewState.UNREVIEWED]
         # A pull request does not make up for a review that was due in a branch that it carries along.
         own = [commit for commit in unreviewed if not any(each in brought for each in due[commit])]
         own = own if merge.pull_request or merge.problem else []
-        verdict = judge_merge(_as_reviewed(merge, [judged[commit].merge for commit in own]), rule, branches, persons)
+        unseen = next((commit for commit in brought if _may_undo(judged[commit], merge, graph)), None)
+        reviewed = merge if unseen else _as_reviewed(merge, [judged[commit].merge for commit in own])
+        verdict = judge_merge(reviewed, rule, branches, persons)
+        if unseen and verdict.state is ReviewState.UNREVIEWED:
+            undoing.update(merge.commits)
+            verdict = replace(verdict, problem=verdict.problem + _NEEDS_OUTSIDER.format(unseen[:12]))
         judged |= {commit: JudgedCommit(merge=merge, through=merge, verdict=verdict) for commit in merge.commits}
         for commit in own:
             # The first pull request that failed to review a commit is the one to look at.
@@ -47,8 +58,8 @@ def judge_commits(
     deciding = {id(each.through) for each in judged.values() if each.through is not each.merge}
     for commit, each in judged.items():
         only_carries = each.merge.clean and each.through is each.merge and id(each.merge) not in deciding
-        lacks_approval = each.verdict.state is not ReviewState.REVIEWED
-        if only_carries and lacks_approval and not _splits_a_pull_request(graph.brought_by(each.merge), judged):
+        is_excusable = each.verdict.state is not ReviewState.REVIEWED and commit not in undoing
+        if only_carries and is_excusable and not _splits_a_pull_request(graph.brought_by(each.merge), judged):
             judged[commit] = replace(each, verdict=MergeVerdict(ReviewState.REVIEWED))
     return {commit: judged[commit] for merge in merges for commit in merge.commits}
 
@@ -62,6 +73,19 @@ def _own_line(merges: Sequence[Merge]) -> set[str]:
             line.update(merge.commits[merge.commits.index(following) :])
             following = merge.onto or next(iter(merge.parents or ()), None)
     return line
+
+
+def _may_undo(carried: JudgedCommit, carrier: Merge, graph: "_Graph") -> bool:
+    """Whether it is an unclean merge of commits of the carrier's target branch that its own pull request has brought.
+
+    Its reviewers saw no trace of what it leaves out of those. They did see what it does to their own base branch.
+    """
+    merge, pull = carried.merge, carried.merge.pull_request
+    is_by_server = pull is not None and pull.head not in merge.commits
+    is_unclean = bool((merge.parents or ())[1:]) and not merge.clean and not is_by_server
+    if not is_unclean or carried.verdict.state is ReviewState.UNREVIEWED:
+        return False
+    return graph.has_commits_of_target(merge, carried.through, carrier)
 
 
 def _splits_a_pull_request(brought: Collection[str], judged: Mapping[str, JudgedCommit]) -> bool:
@@ -107,6 +131,12 @@ class _Graph:
     def __init__(self, merges: Sequence[Merge]) -> None:
         self._commits: list[str] = []
         self._ancestors: dict[str, int] = {}
+        listed = {commit for merge in merges for commit in merge.commits}
+        for end in dict.fromkeys(parent for merge in merges for parent in merge.parents or () if parent not in listed):
+            self._ancestors[end] = 1 << len(self._commits)
+            self._commits.append(end)
+        self._ends = (1 << len(self._commits)) - 1
+        """The parents at which the commits end. It is not known how they relate, or which branches have them."""
         for merge in reversed(merges):
             parents: Sequence[str] = merge.parents or ()
             for commit in reversed(merge.commits):
@@ -116,13 +146,19 @@ class _Graph:
 
     def brought_by(self, merge: Merge) -> Mapping[str, None]:
         """The commits that its branch lacked before, without its own."""
-        parents = merge.parents or ()
-        bits = self._reach(parents) & ~self._reach([merge.onto] if merge.onto else parents[:1])
+        bits = self._reach(merge.parents or ()) & ~self._before(merge) & ~self._ends
         brought: dict[str, None] = {}
         while bits:
             brought[self._commits[index := bits.bit_length() - 1]] = None
             bits ^= 1 << index
         return brought
+
+    def has_commits_of_target(self, merge: Merge, through: Merge, carrier: Merge) -> bool:
+        """Whether it may have commits that the branch of ``carrier`` had before, and that of ``through`` lacked."""
+        return bool(self._reach(merge.parents or ()) & ~self._before(through) & (self._before(carrier) | self._ends))
+
+    def _before(self, merge: Merge) -> int:
+        return self._reach([merge.onto] if merge.onto else (merge.parents or ())[:1])
 
     def _reach(self, commits: Sequence[str]) -> int:
         bits = 0
