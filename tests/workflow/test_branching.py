@@ -1,6 +1,7 @@
 """Reviews with develop and main, release branches, and bots; waivers; and a server that cannot answer."""
 
 import re
+from types import SimpleNamespace
 
 import pytest
 
@@ -8,10 +9,11 @@ from lockflight.api.auditrecord import AuditAction
 from lockflight.api.reviews import Reviews, SourceRequest
 from lockflight.connector.source_reading import read_source
 from lockflight.connector.sources import PATIENCE
+from lockflight.policy.source.approval import is_exempt_author
 from lockflight.policy.source.chain import History
 from lockflight.policy.source.commits import judge_commits
-from lockflight.ports.errors import UnreachableError
-from lockflight.ports.git_servers import UnprocessableError
+from lockflight.ports.errors import RefusedError, UnreachableError
+from lockflight.ports.git_servers import GitServer, UnprocessableError
 from tests.fakes.git_server import FakeGitServer
 from tests.real_git import RealServer
 from tests.workflow.custody import Audited, exceptions
@@ -231,6 +233,78 @@ async def test_a_lasting_error_for_one_pull_request_can_be_waived(bank, error):
     await bank.settle()
     (judged,) = bank.world.records(AuditAction.APPLIED)[-1].spec.facts["reviews"]
     assert [each["commits"] for each in judged["exceptions"]] == [bank.repository.with_own(broken)]
+
+
+def request_for(repository):
+    return SourceRequest(
+        repository="git.example/bank/payments",
+        revision=repository.branches["main"],
+        refs=("refs/heads/main",),
+        since=(repository.first,),
+    )
+
+
+async def test_a_server_with_only_the_methods_of_git_server_is_told_what_it_lacks():
+    repository = (server := FakeGitServer()).create()
+    methods = {name for name in vars(GitServer) if not name.startswith("_")}
+    assert methods == {"close", "contains", "first_parents", "pull_request", "repository", "tag"}
+    repository.change()
+    with pytest.raises(RefusedError, match=r"add the methods of .*ReadsAllCommits"):
+        await read_source(SimpleNamespace(**{name: getattr(server, name) for name in methods}), request_for(repository))
+
+
+def fail_to_list(bank, head):
+    """Returns the method as it was."""
+    ask = bank.server.between
+
+    async def between(repository, base, asked):
+        if asked == head:
+            msg = "HTTP 500"
+            raise UnreachableError(msg)
+        return await ask(repository, base, asked)
+
+    bank.server.between = between
+    return ask
+
+
+async def test_a_comparison_that_keeps_failing_is_tried_again(bank):
+    working = fail_to_list(bank, bank.repository.change())
+    await verdict(bank)
+    await bank.retry(PATIENCE)
+    assert "keeps trying: HTTP 500" in await bank.message("chg-payments-1.0.0")
+    bank.server.between = working
+    await bank.retry()
+    assert await bank.world.phase("chg-payments-1.0.0") == "Succeeded"
+
+
+async def test_an_unreadable_develop_hides_no_direct_push(bank):
+    fail_to_list(bank, pushed := bank.repository.push("develop", "dana"))
+    bank.repository.move("next", pushed, "dana")
+    merge(bank.repository, "next", approver="rita")
+    await verdict(bank)
+    await bank.retry(PATIENCE)
+    message = await bank.message("chg-payments-1.0.0")
+    assert message.startswith(f"commit {pushed[:12]} cannot be checked (it may have been pushed to develop")
+    await bank.waive("payments-1.0.0", bank.repository.first, commits=[pushed])
+    await bank.settle()
+    assert await bank.world.phase("chg-payments-1.0.0") == "Succeeded"
+
+
+def test_an_address_is_exempt_only_if_it_is_listed():
+    names = ("bot", "bot <x@bank.example>", "bot@bank.example", "bot@other.example")
+    assert [is_exempt_author(name, ["bot", "bot@bank.example"]) for name in names] == [True, True, True, False]
+
+
+async def test_a_resumed_reading_knows_who_pushed_a_commit_first(tmp_path):
+    repository = (server := RealServer(tmp_path)).create()
+    pushed = repository.move("work", repository.push("other", "rita", written_by="nobody"), "dana")
+    repository.push("work", "dana")
+    merge(repository, "work", approver="rita")
+    whole = await read_source(server, request_for(repository))
+    begun = whole.ranges[0].with_fields(merges=whole.ranges[0].merges[:1])
+    resumed = await read_source(server, request_for(repository), whole.with_fields(ranges=(begun,), joins=()))
+    merges = History(resumed).chain(repository.first).added
+    assert "rita is an author" in judge_commits(merges, Reviews(), ["main"])[pushed].verdict.problem
 
 
 async def test_a_server_that_is_down_never_becomes_an_exception(bank):

@@ -2,9 +2,10 @@
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 from lockflight.api.reviews import SourceReading, branch_ref
-from lockflight.connector.commit_reading import Questions
+from lockflight.connector.commit_reading import LastingError, Questions
 from lockflight.policy.source.graph import first_parent_line, walk
 from lockflight.policy.terms.git_refs import is_pattern, matches_branch
 from lockflight.ports.git_servers import Commit
@@ -34,7 +35,11 @@ async def is_branching(
     for branch in dict.fromkeys(candidates):
         if matches_branch(branch, counted) and await server.contains(repository, branch, since):
             bases = await server.merge_bases(repository, reading.revision, since)
-            return bool(bases) and all([await _is_whole(questions, base, since, dropped) for base in bases])
+            try:
+                are_whole = [await questions.ask(partial(_is_whole, questions, base, since, dropped)) for base in bases]
+            except LastingError:
+                return False
+            return bool(bases) and all(are_whole)
     return False
 
 

@@ -24,8 +24,9 @@ from lockflight.ports.errors import BusyError, GoneError, PortError
 from lockflight.ports.git_servers import (
     Author,
     Commit,
-    GitServer,
     PullRequest,
+    ReadsAllCommits,
+    ReadsOpenPullRequests,
     Repository,
     TooLongError,
     UnprocessableError,
@@ -33,6 +34,7 @@ from lockflight.ports.git_servers import (
 from lockflight.ports.tickets import LoginError
 
 _MAX_NAME: Final = 150
+_MAX_PROBLEM: Final = 300
 NOT_MERGED: Final = "0" * 40
 """Stands for the merge commit of an open pull request."""
 _T = TypeVar("_T")
@@ -45,29 +47,31 @@ class LastingError(TooLongError):
 class Questions:
     """Tells an error that will pass from one that lasts."""
 
-    def __init__(self, server: GitServer, repository: Repository, request: SourceRequest, *, gives_up: bool) -> None:
+    def __init__(
+        self, server: ReadsAllCommits, repository: Repository, request: SourceRequest, *, gives_up: bool
+    ) -> None:
         """Without ``gives_up``, an error lasts only if the server says so."""
         self.server, self.repository, self.request, self._gives_up = server, repository, request, gives_up
 
-    async def ask(self, question: Callable[[], Awaitable[_T]]) -> _T:
+    async def ask(self, question: Callable[[], Awaitable[_T]], *, may_give_up: bool = True) -> _T:
         """Raises LastingError, and other PortErrors for what is worth another attempt."""
         try:
             return await question()
         except PortError as error:
-            if not self._may_last(error):
+            if not self._may_last(error, may_give_up=may_give_up):
                 raise
         # If this fails too, the whole server is at fault.
         await self.server.branch(self.repository, self.repository.default_branch)
         try:
             return await question()
         except PortError as error:
-            if not self._may_last(error):
+            if not self._may_last(error, may_give_up=may_give_up):
                 raise
             raise LastingError(str(error)) from error
 
-    def _may_last(self, error: PortError) -> bool:
+    def _may_last(self, error: PortError, *, may_give_up: bool) -> bool:
         is_final = isinstance(error, (TooLongError, UnprocessableError))
-        return is_final or (self._gives_up and not isinstance(error, (BusyError, LoginError)))
+        return is_final or (may_give_up and self._gives_up and not isinstance(error, (BusyError, LoginError)))
 
 
 class CommitReader:
@@ -89,6 +93,11 @@ class CommitReader:
         """The branches that the merges so far have entered; None for a merge without a pull request."""
         self._updates: set[str] = set()
         self._pushers: dict[str, str] = {}
+        self._unread_branch: str | None = None
+        """Why the commits that pull requests have brought may be direct pushes to a branch where reviews count."""
+        self._stored_pulls: dict[str, set[str]] = defaultdict(set)
+        """By commit: the merge commits of the stored pull requests that may have brought it."""
+        self._recalled: set[str] = set()
 
     async def merges(self, since: str, own_branches: Sequence[str]) -> AsyncIterator[Merge]:
         """What the history lacks, each before its parents. ``own_branches`` contain the revision."""
@@ -105,6 +114,11 @@ class CommitReader:
             if merge is None:
                 merge = await self._ask(self._commits[sha]) if is_asked else await self._brought(self._commits[sha])
                 yield merge
+            elif merge.pull_request and sha == merge.commits[0]:
+                for parent in self._commits[sha].parents[0 if merge.onto else 1 :]:
+                    self._stored_pulls[parent].add(sha)
+            for parent in () if is_asked else self._commits[sha].parents:
+                self._stored_pulls[parent] |= self._stored_pulls[sha]
             if merge.pull_request:
                 done.update(merge.commits[merge.commits.index(sha) :])
             if is_asked:
@@ -117,7 +131,7 @@ class CommitReader:
             return merge
         if merge.pull_request is not None:
             return merge if not is_asked or matches_branch(merge.pull_request.branch, self._request.branches) else None
-        is_unchecked = self._is_carried_merge(self._commits[sha]) and not merge.clean
+        is_unchecked = self._unread_branch or (self._is_carried_merge(self._commits[sha]) and not merge.clean)
         return None if is_asked or is_unchecked or merge.problem or merge.branches or merge.pusher else merge
 
     async def _follow_branch(self, branch: str, since: str) -> None:
@@ -127,8 +141,8 @@ class CommitReader:
 
         try:
             head, commits = await self._questions.ask(commits_of_branch)
-        except (LastingError, GoneError):
-            # Then the pull request that brings its commits has to review them.
+        except (LastingError, GoneError) as error:
+            self._unread_branch = f"it may have been pushed to {branch}, which cannot be read: {error}"[:_MAX_PROBLEM]
             return
         if head is not None:
             self._follow_line(head, commits, branch)
@@ -159,11 +173,26 @@ class CommitReader:
 
     async def _brought(self, commit: Commit) -> Merge:
         """A commit that came in with a pull request."""
-        merge = self._unasked(commit)
+        try:
+            for sha in sorted(self._stored_pulls[commit.sha] - self._recalled):
+                await self._questions.ask(partial(self._recall, self._commits[sha]))
+        except LastingError as error:
+            return self._unasked(commit).with_fields(problem=str(error)[:_MAX_PROBLEM])
+        merge = self._unasked(commit).with_fields(problem=self._unread_branch)
         if self._is_carried_merge(commit) and not merge.clean:
             with suppress(LastingError):
                 return merge.with_fields(clean=await self._questions.ask(partial(self._is_clean, commit)) or None)
         return merge
+
+    async def _recall(self, commit: Commit) -> None:
+        """A stored pull request does not tell who has pushed which of its commits."""
+        if (pull := await self._server.pull_request(self._repository, commit)) is not None:
+            self._note_pushes(pull)
+        self._recalled.add(commit.sha)
+
+    def _note_pushes(self, pull: PullRequest) -> None:
+        self._updates.update(pull.updates)
+        self._pushers.update(pull.earlier_pushers)
 
     def _unasked(self, commit: Commit) -> Merge:
         pusher = self._pushers.get(commit.sha)
@@ -176,7 +205,7 @@ class CommitReader:
         try:
             return await self._questions.ask(partial(self._merge, commit))
         except LastingError as error:
-            return self._unasked(commit).with_fields(problem=str(error)[:300])
+            return self._unasked(commit).with_fields(problem=str(error)[:_MAX_PROBLEM])
 
     async def _merge(self, commit: Commit) -> Merge:
         """The merge that ends with the commit."""
@@ -203,8 +232,7 @@ class CommitReader:
         is_clean = pull.is_clean_merge or (
             (may_only_carry or pull.head in self._to_ask) and await self._is_clean(own[-1])
         )
-        self._updates.update(pull.updates)
-        self._pushers.update(pull.earlier_pushers)
+        self._note_pushes(pull)
         pushers = [Author("", account) for sha, account in pull.earlier_pushers.items() if sha == commit.sha]
         return Merge(
             commits=tuple(each.sha for each in own),
@@ -232,7 +260,9 @@ class CommitReader:
         return bool(commit.parents[1:]) and await self._server.is_clean_merge(self._repository, commit)
 
 
-async def read_open(server: GitServer, repository: Repository, request: SourceRequest, number: int) -> list[Merge]:
+async def read_open(
+    server: ReadsOpenPullRequests, repository: Repository, request: SourceRequest, number: int
+) -> list[Merge]:
     """What a reading would get if the open pull request were merged now, each before its parents. Raises PortError."""
     pull = await server.open_pull_request(repository, number)
     tip = await server.branch(repository, pull.base_branch)

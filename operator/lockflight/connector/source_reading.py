@@ -25,7 +25,7 @@ from lockflight.connector.commit_reading import CommitReader, Questions, names_o
 from lockflight.policy.source.chain import History, missing_authors, of_same_repository
 from lockflight.policy.source.graph import first_parent_line, walk
 from lockflight.ports.errors import GoneError, PortError, RefusedError
-from lockflight.ports.git_servers import Commit, GitServer, TooLongError
+from lockflight.ports.git_servers import Commit, GitServer, ReadsAllCommits, TooLongError
 
 MAX_NEW_COMMITS: Final = 5000
 """That one release adds to the readings of its application."""
@@ -52,6 +52,12 @@ async def read_source(
     Commits are not read again if one of the ``others``, the readings of the same application, has them. ``save`` gets
     the progress, also before an error. With ``gives_up``, what the server keeps failing to tell is stored as unknown.
     """
+    if not isinstance(server, ReadsAllCommits):
+        msg = (
+            f"{type(server).__name__} cannot list the commits of merged branches, so reviews cannot be read: "
+            "add the methods of lockflight.ports.git_servers.ReadsAllCommits"
+        )
+        raise RefusedError(msg)
     repository = await server.repository(request.repository.partition("/")[2])
     reading = reading or SourceReading(repository=request.repository, revision=request.revision)
     if reading.repository_id not in (None, repository.id):
@@ -108,7 +114,8 @@ class _Reader:
         commits: Mapping[str, Commit] = {}
         join = Join(since=since, base=self.reading.revision, bases=())
         try:
-            commits, join = await self._questions.ask(partial(self._compare, since))
+            # A gap is stored for good, so only the server can say that there are too many commits.
+            commits, join = await self._questions.ask(partial(self._compare, since), may_give_up=False)
             await self._read(commits, join)
             merges = History(self._with(join), self._others).added_to(since) or ()
         except TooLongError:

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Final, Protocol
+from typing import Final, Protocol, runtime_checkable
 
 from lockflight.ports.errors import BusyError, RefusedError, UnreachableError
 
@@ -148,20 +148,8 @@ class GitServer(Protocol):
         """Whether the commit is the branch's head or an ancestor of it. False if there is no such branch."""
         ...
 
-    async def branch(self, repository: Repository, name: str) -> str | None:
-        """The head of a branch. None if there is no such branch."""
-        ...
-
     async def tag(self, repository: Repository, name: str) -> str | None:
         """The commit to which a tag points, also an annotated one. None if there is no such tag."""
-        ...
-
-    async def between(self, repository: Repository, base: str, head: str) -> Mapping[str, Commit]:
-        """Like ``git rev-list BASE..HEAD``, by hash and in any order."""
-        ...
-
-    async def merge_bases(self, repository: Repository, one: str, other: str) -> Sequence[str]:
-        """Like ``git merge-base --all``."""
         ...
 
     async def first_parents(self, repository: Repository, base: str, head: str) -> Sequence[Commit] | None:
@@ -179,8 +167,25 @@ class GitServer(Protocol):
         """
         ...
 
-    async def open_pull_request(self, repository: Repository, number: int) -> PullRequest:
-        """A pull request that is not merged yet, as if its head were merged now. Raises GoneError for any other."""
+    async def close(self) -> None:
+        """Close the connections."""
+        ...
+
+
+@runtime_checkable
+class ReadsAllCommits(GitServer, Protocol):
+    """A GitServer that also tells about the commits of merged branches. Reviews cannot be read without that."""
+
+    async def branch(self, repository: Repository, name: str) -> str | None:
+        """The head of a branch. None if there is no such branch."""
+        ...
+
+    async def between(self, repository: Repository, base: str, head: str) -> Mapping[str, Commit]:
+        """Like ``git rev-list BASE..HEAD``, by hash and in any order."""
+        ...
+
+    async def merge_bases(self, repository: Repository, one: str, other: str) -> Sequence[str]:
+        """Like ``git merge-base --all``."""
         ...
 
     async def is_clean_merge(self, repository: Repository, commit: Commit) -> bool:
@@ -191,6 +196,10 @@ class GitServer(Protocol):
         """None if the server's log lacks the push, or the commit changes anything but a few plain files."""
         ...
 
-    async def close(self) -> None:
-        """Close the connections."""
+
+class ReadsOpenPullRequests(ReadsAllCommits, Protocol):
+    """A GitServer that tells about pull requests before they are merged."""
+
+    async def open_pull_request(self, repository: Repository, number: int) -> PullRequest:
+        """A pull request that is not merged yet, as if its head were merged now. Raises GoneError for any other."""
         ...

@@ -58,7 +58,8 @@ async def test_it_judges_as_the_gates_do(check, repository, server):
     assert problems(await check("--count", "2")) == [f"{reviewed[:12]} (pull request 1) has 1 of 2 approvals"]
     direct = repository.push("main", "emil")
     repository.change(by="renovate", approvers=())
-    assert problems(await check("--exempt", "renovate")) == [f"{direct[:12]} came without a pull request"]
+    exempt = ("--exempt=renovate", "--exempt=renovate@bank.example")
+    assert problems(await check(*exempt)) == [f"{direct[:12]} came without a pull request"]
     assert "does not point to" in problems(await check("--tag", "v1"))[0]
     assert "is not in develop" in problems(await check("--branch", "develop"))[0]
     assert "wrong order" in problems(await check("--revision", reviewed, "--since", direct))[0]

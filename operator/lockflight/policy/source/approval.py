@@ -54,8 +54,7 @@ def judge_merge(merge: Merge, rule: Reviews, branches: Collection[str], persons:
 def is_exempt_author(name: str, exempt: Iterable[str]) -> bool:
     """Whether a commit names an exempt account, by its login or its address. That alone never exempts it."""
     account, _, address = name.casefold().removesuffix(">").rpartition(" <")
-    forms = (account, address) if account else (address, address.partition("@")[0])
-    return any(each.casefold() in forms for each in exempt)
+    return any(each.casefold() in (account, address) for each in exempt)
 
 
 def _judge_push(merge: Merge, rule: Reviews) -> MergeVerdict:
