@@ -67,7 +67,8 @@ class Ledger(Stack):
     def start(self, release: str, environment: str) -> str:
         """Promote a release; to production with the approved change chg-RELEASE. Returns the promotion's name."""
         if environment == "production":
-            change = self.change(f"chg-{release}", release, rollbackPlan={"strategy": "HelmRollback"})
+            strategy = "HelmRollback" if self.status("lfenv", environment).get("targets") else "Uninstall"
+            change = self.change(f"chg-{release}", release, rollbackPlan={"strategy": strategy})
             approval = {"role": "cab", "decision": "Approved", "planDigest": self.status("lfchg", change)["planDigest"]}
             self.append("alice", "lfchg", change, "approvals", approval)
         return self.promote(release, environment)
