@@ -19,7 +19,7 @@ class Scanning(Events):
         if (manifest := self._release(version)) is None or "digest" not in manifest["status"]:
             return None
         self.stage.world.clock.advance(timedelta(seconds=1))
-        image, now = image_of(self.model.releases[version]), self.stage.world.clock.now()
+        image, now = image_of(self.model, self.model.releases[version]), self.stage.world.clock.now()
         report = {"type": "image-scan", "image": image, "scanner": "trivy", "by": by}
         findings = stored_findings({_FINDING: "High"} if finds else {})
         at = (now + timedelta(days=ahead)).isoformat()

@@ -5,6 +5,7 @@ from typing import Any
 
 from lockflight.api.signatures import SLSA_V1
 from tests.simulation.judge.model import Release
+from tests.simulation.judge.scans import own_image
 from tests.workflow.world import FakeWorld
 
 _KEY = "-----BEGIN PUBLIC KEY-----\nYnVpbGQ=\n-----END PUBLIC KEY-----\n"
@@ -19,7 +20,7 @@ def _hash(text: str) -> str:
 
 
 def _image(facts: Release) -> str:
-    return f"registry.example/app@sha256:{_hash(f'{facts.version} {facts.build}')}"
+    return f"registry.example/app@{own_image(facts)}"
 
 
 def build(spec: dict[str, Any], facts: Release) -> None:

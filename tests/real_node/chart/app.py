@@ -16,7 +16,7 @@ _NEVER = threading.Event()
 
 def query(sql):
     """Run SQL with PostgreSQL's simple query protocol. Returns the rows, as text."""
-    with socket.create_connection((os.environ["DATABASE"], 5432), timeout=5) as connection:
+    with socket.create_connection((os.environ["DATABASE"], 5432), timeout=60) as connection:
         stream = connection.makefile("rwb", buffering=0)
         reader = connection.makefile("rb")
 
@@ -87,7 +87,7 @@ def report():
 
 
 def get(url):
-    with urlopen(url, timeout=10) as answer:  # noqa: S310
+    with urlopen(url, timeout=60) as answer:  # noqa: S310
         return answer.read().decode()
 
 

@@ -81,17 +81,20 @@ def promotion_ahead(s: Snapshot, *, urgent: bool = False, overtakes: bool = Fals
     """The promotion that must run before this one: the one scheduled earlier or, if equal, created earlier.
 
     Only promotions that wait for nothing but time count. Otherwise a newer version could run first and turn an older,
-    approved one into a downgrade. An ``urgent`` one does not wait while another pauses between two clusters. A
-    rollback, and one that ``overtakes``, does not wait for one that the calendar holds, either. The latter also passes
-    those that are queued themselves, or it would wait for whatever they wait for.
+    approved one into a downgrade. An ``urgent`` one does not wait while another pauses between two clusters, or waits
+    for one of them. A rollback, and one that ``overtakes``, does not wait for one that the calendar holds, either.
+    The latter also passes those that are queued themselves, or it would wait for whatever they wait for.
     """
     own_place, is_rollback = _queue_order(s, s.promotion), s.promotion.spec.action is Action.ROLLBACK
+    # What is verified in another cluster is not in this snapshot. It only gives way if nothing else is in the way.
+    passes_busy_cluster = urgent and s.environment is not None and len(s.environment.clusters) > 1
     earlier = [
         p
         for p in TargetPromotions.of(s.other_promotions).open
         if _waits_only_for_time(p)
         and _queue_order(s, p) < own_place
         and not (urgent and _waits_for_next_cluster(p))
+        and not (passes_busy_cluster and _waits_for_target(p))
         and not ((is_rollback or overtakes) and _waits_for_calendar(p))
         and not (overtakes and _is_queued(p))
     ]
@@ -102,6 +105,10 @@ def _waits_for_next_cluster(promotion: Promotion) -> bool:
     """Whether some clusters have its release, even if an earlier promotion brought it there."""
     pauses = any(gate.reason in (reasons.PAUSE_BETWEEN_CLUSTERS, reasons.MEASURING) for gate in promotion.status.gates)
     return pauses or is_between_clusters(promotion)
+
+
+def _waits_for_target(promotion: Promotion) -> bool:
+    return any(gate.reason == reasons.TARGET_BUSY for gate in promotion.status.gates)
 
 
 def _is_queued(promotion: Promotion) -> bool:

@@ -12,6 +12,7 @@ name: {{ first .call }}
 image: {{ $.Values.image | quote }}
 command: {{ concat (list "python" "-c" ($.Files.Get "app.py")) .call | toJson }}
 securityContext: {{- include "app.restricted" $ | nindent 2 }}
+resources: {requests: {cpu: 50m}}
 env:
 - {name: VERSION, value: {{ $.Chart.Version | quote }}}
 - {name: CRASHES, value: {{ $.Values.crashes | quote }}}

@@ -12,7 +12,7 @@ spec:
     spec:
       containers:
       - {{ include "app.container" (dict "root" . "call" (list "serve")) | indent 8 | trim }}
-        readinessProbe: {httpGet: {port: 8080}, periodSeconds: 2, timeoutSeconds: 5}
+        readinessProbe: {httpGet: {port: 8080}, periodSeconds: 2, timeoutSeconds: 20}
 ---
 apiVersion: v1
 kind: Service

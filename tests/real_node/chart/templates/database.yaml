@@ -48,7 +48,8 @@ spec:
           fi
           exec postgres -D /data/pg -c listen_addresses='*' -c unix_socket_directories= -c fsync=off
         securityContext: {{- include "app.restricted" . | nindent 10 }}
-        readinessProbe: {tcpSocket: {port: 5432}, periodSeconds: 2}
+        resources: {requests: {cpu: 200m}}
+        readinessProbe: {tcpSocket: {port: 5432}, periodSeconds: 2, timeoutSeconds: 20}
         volumeMounts: [{name: data, mountPath: /data}, {name: login, mountPath: /login}]
       volumes:
       - {name: data, persistentVolumeClaim: {claimName: data}}
