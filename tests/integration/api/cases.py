@@ -311,6 +311,13 @@ CASES = [
     ),
     Case(
         "Environment",
+        "spec.access[]",
+        "purpose OnCall needs level Operate: use another entry for more access",
+        {"spec.access.1.purpose": "OnCall"},
+        {"spec.access.1.purpose": "OnCall", "spec.access.1.level": "Edit"},
+    ),
+    Case(
+        "Environment",
         "spec.access[].subjects[]",
         "namespace is required for a ServiceAccount and not allowed for a Group or User",
         {"spec.access.1.subjects.1": {"kind": "Group", "name": "restarter"}},
