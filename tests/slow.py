@@ -100,6 +100,7 @@ CORE = (
     "tests/ticket_systems/test_life.py",
     # The generated process works in ordinary use.
     "tests/workflow/histories/test_advice.py",
+    "tests/workflow/histories/test_year.py",
     # Only these run some lines of gates, approvals, or the audit trail.
     "tests/unit/policy/test_change_life.py",
     "tests/workflow/test_bursts.py",

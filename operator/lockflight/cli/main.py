@@ -76,7 +76,9 @@ ENTRIES = {
         "calendar",
         "Show a month of release trains, CAB meetings, change windows, freezes, critical dates, and planned changes.",
     ),
-    "report": _own("report", "report", "Generate change records, release notes, histories, and metrics."),
+    "report": _own(
+        "report", "report", "Generate the release strategy, change records, release notes, histories, and metrics."
+    ),
     "verify": _own("promote", "verify", "Manage the verification of a promotion."),
     "env": _own("env", "env", "Show what an environment requires, and who has access to it."),
     "hold": _own(

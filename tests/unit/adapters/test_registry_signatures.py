@@ -113,8 +113,8 @@ async def test_short_and_empty_pages_are_followed_on_the_same_host(registry: Reg
     registry.links[REFERRERS] = f'<https://other.invalid/v2/shop/{REFERRERS}?last=1>; rel="next"'
     registry.files[f"{REFERRERS}?last=1"] = b'{"schemaVersion": 2, "manifests": null}'
     registry.links[f"{REFERRERS}?last=1"] = '<?last=0>; rel="prev", <?last=2&n=1>; rel=next'
-    with pytest.raises(PortError, match="HTTP 404"):
-        await registry.find()
+    found = await registry.find()
+    assert (found.documents, "HTTP 404" in found.incomplete) == ((b"one",), True)
     registry.files[f"{REFERRERS}?last=2&n=1"] = listing("manifests", registry.referrer(b"two"))
     assert await registry.find() == SignedDocuments((b"one", b"two"))
 

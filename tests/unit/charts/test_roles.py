@@ -47,7 +47,9 @@ def test_every_part_belongs_to_a_job() -> None:
         if obj["kind"] == "ClusterRole" and obj["metadata"]["name"].startswith("lockflight-to-"):
             to = {k for k in obj["metadata"]["labels"] if k.startswith(f"{GROUP}/aggregate-to-")}
             assert to
-            assert to <= {f"{GROUP}/aggregate-to-{name}" for name in (*JOBS, "access-operate", "access-edit")}
+            assert to <= {
+                f"{GROUP}/aggregate-to-{name}" for name in (*JOBS, "access-view", "access-operate", "access-edit")
+            }
 
 
 @pytest.mark.parametrize("name", JOBS)

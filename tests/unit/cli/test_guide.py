@@ -88,7 +88,7 @@ def test_all_advice_is_a_complete_command() -> None:
 
 def test_why_points_to_diff_for_a_change() -> None:
     result = run(FakeApi(change()), "why", "chg-1042")
-    assert (result.exit_code, "lockflight -n payments diff chg-1042" in result.stderr) == (3, True)
+    assert (result.exit_code, "lockflight -n payments diff chg-1042" in result.stderr) == (0, True)
 
 
 def test_a_choice_is_accepted_in_any_case_and_stored_in_its_own() -> None:

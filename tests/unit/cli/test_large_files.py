@@ -53,12 +53,12 @@ CASES = {
 }
 SAME = re.compile(
     r".* --(font|archive-keys|key|checkpoint|stack-values|manifests)"
-    r"|emergency deploy --values|stack rights --env-values|process rehearse paths"
+    r"|emergency deploy --values|stack rights --env-values|(process rehearse|report process) paths"
 )
 """Read by the same function as in one of the cases."""
 NOT_A_FILE_TO_READ = re.compile(
     r"(cab|report|audit) \S+ --(file|to)|.* --(sign|git|ics|save-values|output-dir|clone|login|archive|kubeconfig)"
-    r"|guard policies folder|dev push chart|process init folder"
+    r"|guard policies folder|dev push chart|process init folder|source check --version-file"
 )
 """What is written, folders, and what has a test of its own."""
 OWN_READS = {

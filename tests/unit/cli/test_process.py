@@ -458,7 +458,7 @@ def test_approve_waits_for_the_operator_shows_the_rule_and_decides_once() -> Non
     api = FakeApi(baseline())
     result = run(api, "process", "approve", "--yes", clock=Clock(lambda _: api.put(baseline(**WAITING))))
     assert result.exit_code == 0, result.output
-    assert "tier: Production" in result.stdout
+    assert re.search(r"Tier: It .*Production", result.stdout)
     (entry,) = api.objects["Environment", ROOT, "production"]["status"]["approvals"]
     assert (entry["by"], entry["role"], entry["planDigest"]) == ("alice", "cab", DIGEST)
     assert "no rule waits" in run(api, "process", "approve", "--yes").stdout

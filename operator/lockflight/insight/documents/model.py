@@ -16,6 +16,7 @@ from lockflight.api.promotion import Attestation, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
 from lockflight.insight.population import HEADERS, people
 from lockflight.insight.ratifications import Ratifications, decision_words, ratifiers
+from lockflight.insight.text import on_one_line
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.tickets import relayed_from
 from lockflight.policy.environments.fates import Fates
@@ -26,7 +27,6 @@ _DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 _SHORT: Final = 12
 """How many characters of a digest are shown outside the appendix."""
 _COMMAND: Final = re.compile(r"(?::| with|, then)? lockflight [^;]*")
-_BREAKS: Final = re.compile(r"[\s\x00-\x1f\x7f-\x9f\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff\ud800-\udfff]+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,7 +197,7 @@ def clean(value: object) -> str:
         return Instant(value)
     if isinstance(value, list | tuple | set | frozenset):
         return ", ".join(clean(item) for item in value) or NOTHING
-    return _BREAKS.sub(" ", str(value)).strip() or NOTHING
+    return on_one_line(str(value)) or NOTHING
 
 
 def without_commands(message: str | None) -> str | None:

@@ -15,9 +15,9 @@ from lockflight.api.freezewindow import FreezeWindow, versions_in_force
 from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.kinds import Rule
 from lockflight.api.standardchange import StandardChange
-from lockflight.insight.documents.model import clean
 from lockflight.insight.strategy.rules import describe, is_left_out
 from lockflight.insight.strategy.words import spelled_out
+from lockflight.insight.text import on_one_line
 
 NOT_SET: Final = "not set"
 _ABSENT: Final = object()
@@ -184,7 +184,7 @@ def _sentences(spec: Schema) -> dict[str, tuple[str, ...]]:
     """By subject."""
     sentences: dict[str, tuple[str, ...]] = {}
     for statement in describe(spec):
-        sentences[statement.subject] = (*sentences.get(statement.subject, ()), clean(statement.text))
+        sentences[statement.subject] = (*sentences.get(statement.subject, ()), on_one_line(statement.text))
     return sentences
 
 
@@ -237,7 +237,8 @@ def _differences(old: Any, new: Any, path: _Path) -> Iterator[tuple[_Path, Any, 
 
 
 def _setting(spec: type[BaseModel], path: _Path, old: Any, new: Any) -> Setting:
-    looks_the_same = clean(_lines(old, is_verbatim=False)) == clean(_lines(new, is_verbatim=False))
+    old_text, new_text = (", ".join(map(on_one_line, _lines(each, is_verbatim=False))) for each in (old, new))
+    looks_the_same = old_text == new_text
     is_verbatim = looks_the_same or not _VERBATIM.isdisjoint(path[:-1])
     before, after = _lines(old, is_verbatim=is_verbatim), _lines(new, is_verbatim=is_verbatim)
     return Setting(_label(path), tuple(before), tuple(after), "" if is_verbatim else _meaning(spec, path))
