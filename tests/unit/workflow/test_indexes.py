@@ -22,6 +22,7 @@ ENVIRONMENTS = ("uat", "production")
 CALENDAR = "payments/four-weekly"
 SCHEDULE = {"start": "2026-12-01T20:00:00Z", "end": "2026-12-01T22:00:00Z"}
 ACCESS = [{"environment": "uat", "level": "View", "subjects": [{"kind": "User", "name": "ann"}], "duration": "1h"}]
+TOGETHER = {"together": ["ledger-1.0.0"]}
 BULK = {"releaseRef": None, "releases": [{"stack": "payments", "name": "1.0.0"}]}
 
 
@@ -82,7 +83,7 @@ OBJECTS = st.one_of(
         st.sampled_from((None, *ENVIRONMENTS)),
         st.sampled_from(VERSIONS),
         st.sampled_from(
-            ({}, {"schedule": SCHEDULE}, {"standardChangeRef": {"name": "patch"}}, {"access": ACCESS}, BULK)
+            ({}, {"schedule": SCHEDULE}, {"standardChangeRef": {"name": "patch"}}, {"access": ACCESS}, BULK, TOGETHER)
         ),
     ),
 )
@@ -169,6 +170,11 @@ def test_an_index_finds_the_same_as_a_full_search(steps: list[tuple[bool, AnyObj
         Index.CHANGES_SCHEDULED: (ChangeRequest, ("",), lambda c, _: c.spec.schedule is not None),
         Index.CHANGES_FOLLOWING: (ChangeRequest, ("patch",), lambda c, _: c.spec.standard_change_ref is not None),
         Index.ACCESS_FOR: (ChangeRequest, ENVIRONMENTS, lambda c, v: c.spec.access and v in c.spec.environments),
+        Index.CHANGES_TOGETHER: (
+            ChangeRequest,
+            ENVIRONMENTS,
+            lambda c, v: c.spec.together and v in c.spec.environments,
+        ),
         Index.BULK_CHANGES_FOR: (
             ChangeRequest,
             ("payments", "payments/1.0.0"),
