@@ -1190,6 +1190,12 @@ spec:
         - name: http
           containerPort: 8080
           protocol: TCP
+        startupProbe:
+          httpGet:
+            path: /healthz
+            port: http
+          periodSeconds: 2
+          failureThreshold: 150
         livenessProbe:
           httpGet:
             path: /healthz

@@ -5,6 +5,8 @@ import os
 import signal
 from time import monotonic
 
+import pytest
+
 from lockflight.devcluster.operator import install
 from tests.real_node.conftest import ReadmeUser, process_in_pod
 from tests.real_node.ledger import PATIENCE, Ledger
@@ -13,14 +15,23 @@ from tests.waiting import eventually
 SYSTEM = "lockflight-system"
 
 
-def test_the_standby_rolls_back_after_the_leader_is_killed(user: ReadmeUser, ledger: Ledger) -> None:
+@pytest.fixture
+def with_standby(user: ReadmeUser, ledger: Ledger):
+    install(user.attach(), sets=["replicas=2"], keep_values=True)
+    ledger.kubectl("rollout", "status", "deployment/lockflight", "--timeout=5m", namespace=SYSTEM)
+    yield
+    ledger.kubectl("uncordon", *(node["metadata"]["name"] for node in _nodes(ledger)))
+    install(user.attach(), sets=["replicas=1"], keep_values=True)
+    eventually(lambda: len(_operators(ledger)) == 1 and _leader(ledger), "one operator that leads", PATIENCE)
+
+
+@pytest.mark.usefixtures("with_standby")
+def test_the_standby_rolls_back_after_the_leader_is_killed(ledger: Ledger) -> None:
     ledger.install([{"name": "integration", "tier": "Integration"}])
     first = ledger.version("1.0.0")
     ledger.deploy(first, "integration")
     ledger.deploy(ledger.version("1.1.0"), "integration")
     ledger.count_requests("integration")
-    install(user.attach(), sets=["replicas=2"], keep_values=True)
-    ledger.kubectl("rollout", "status", "deployment/lockflight", "--timeout=5m", namespace=SYSTEM)
     leader = eventually(lambda: _leader(ledger), "a leader")
     assert ledger.get("poddisruptionbudget", "lockflight", SYSTEM)
 
@@ -38,8 +49,10 @@ def test_the_standby_rolls_back_after_the_leader_is_killed(user: ReadmeUser, led
     assert not execution["holder"].startswith(leader["metadata"]["name"])
     ledger.wait_for_phase(rollback, "Succeeded", PATIENCE)
     assert "failed" not in ledger.answers()
-    install(user.attach(), sets=["replicas=1"], keep_values=True)
-    eventually(lambda: len(_operators(ledger)) == 1 and _leader(ledger), "one operator that leads")
+
+
+def _nodes(ledger: Ledger) -> list[dict]:
+    return json.loads(ledger.kubectl("get", "nodes", "-o", "json"))["items"]
 
 
 def _operators(ledger: Ledger) -> list[dict]:

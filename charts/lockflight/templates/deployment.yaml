@@ -152,6 +152,11 @@ spec:
         {{- end }}
         ports:
         - {name: http, containerPort: 8080, protocol: TCP}
+        # On a busy node, starting can take longer than the liveness probe waits, and each restart would take as long.
+        startupProbe:
+          httpGet: {path: /healthz, port: http}
+          periodSeconds: 2
+          failureThreshold: 150
         livenessProbe:
           httpGet: {path: /healthz, port: http}
           periodSeconds: 10

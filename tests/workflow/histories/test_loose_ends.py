@@ -32,7 +32,7 @@ async def test_a_reviewer_learns_what_keeps_an_emergency_open(company):
     await company.run("erin", "approve inc --role ecab")
     company.decide("ChangeRequest", "payments", "inc", *BOARD)
     await company.advance(minutes=5)
-    review = "change review inc --role cab --outcome Successful --summary fine"
+    review = "change review inc --role cab --outcome Successful --summary fine --security-impact none"
     options = "--accept Order --accept SignOffs --accept Soak"
     assert options in await company.run("carl", review)
     assert "owes Order, SignOffs, Soak" in await company.run("carl", "cab agenda")
