@@ -116,6 +116,7 @@ async def test_a_late_fix_takes_the_place_of_its_candidate_in_the_group(fleet):
         "jo",
         "change new --release web-1.1.1 --env production --replaces web-1.1.0 --assessment low --security-impact none",
     )
+    assert "together with: api-1.1.0, ledger-1.1.0" in await fleet.run("carl", "diff web-1.1.1-production")
     fleet.approve_changes()
     await fleet.settle()
     await fleet.run("quinn", "train sign-off web --role qa")
@@ -138,6 +139,26 @@ async def test_an_emergency_does_not_wait_for_the_group_of_its_release(fleet):
     fleet.decide("ChangeRequest", "shop", change["metadata"]["name"], "erin", role="ecab")
     await fleet.settle()
     assert fleet.in_production() == {**OLD, "web": "1.1.0"}
+
+
+async def test_a_hold_on_the_one_that_is_live_stops_the_rest(fleet):
+    fleet.approve_changes()
+    await fleet.settle()
+    fleet.clock.move_to(datetime(2027, 2, 23, 9, tzinfo=UTC))
+    while (await fleet.status("Promotion", "ledger-1.1.0-production"))["phase"] != "Succeeded":
+        await fleet.process.process_key(await fleet.process._next())
+    await fleet.edit("Release", "ledger-1.1.0", hold={"reason": "INC-7"})
+    await fleet.settle()
+    assert (started(fleet), "put on hold" in (await requires(fleet, "api"))[1]) == (["ledger-1.1.0"], True)
+    await fleet.run("jo", "unhold ledger-1.1.0")
+    assert fleet.in_production() == NEW
+
+
+async def test_a_version_that_is_live_does_not_stand_in_for_a_higher_one_in_the_list(fleet):
+    await fleet.run("jo", "change edit web-1.1.0-production --together ledger-1.0.0 --together api-1.1.0")
+    await fleet.run("jo", "hold ledger-1.1.0 --reason wait")
+    await due(fleet)
+    assert started(fleet) == []
 
 
 async def test_what_is_left_when_the_time_of_the_train_ends_goes_with_the_next(fleet):

@@ -35,7 +35,7 @@ from lockflight.cli.reopen import reopen, schedule_of, schedule_options
 from lockflight.operations import changes
 from lockflight.operations.changes import check_fit, completed, default_name, possible_draft, rollback_plan
 from lockflight.operations.reading import zone_of_stack
-from lockflight.operations.replacements import find_replacement, next_steps
+from lockflight.operations.replacements import find_replacement, group_of_candidate, next_steps
 from lockflight.policy.approvals.required import lacks_submission
 
 
@@ -390,7 +390,10 @@ def _replacement(app: App, spec: ChangeRequestSpec, candidate: str | None, chang
     if not (is_ordinary and spec.release and len(spec.environments) == 1):
         msg = "--replaces is only for a normal change without --hotfix that deploys one release to one environment"
         raise click.UsageError(msg)
-    return {"replaces": find_replacement(app, spec.release, spec.environments[0], candidate, change).dump()}
+    replacement = find_replacement(app, spec.release, spec.environments[0], candidate, change)
+    is_new = change is None and not spec.together
+    inherited = group_of_candidate(app, replacement.release, spec.environments[0]) if is_new else []
+    return {"replaces": replacement.dump(), **({"together": inherited} if inherited else {})}
 
 
 def _existing_releases(app: App, names: Sequence[str]) -> list[str]:

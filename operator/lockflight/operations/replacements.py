@@ -8,7 +8,7 @@ from lockflight.api.release import Release
 from lockflight.api.routes import Replacement
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.errors import CliError
-from lockflight.operations.objects import get
+from lockflight.operations.objects import get, list_all
 from lockflight.operations.session import Session
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.base_release import has_reached_production
@@ -86,3 +86,11 @@ def next_steps(app: Session, change: ChangeRequest) -> Iterator[str]:
             yield f"run {app.command(f'promote {release.metadata.name} --env {stage.environment}')}"
     plan = app.command(f"plan {release.metadata.name} --env {environment}")
     yield f"for the sign-offs and further approvals that it needs, see {plan}"
+
+
+def group_of_candidate(session: Session, candidate: str, environment: str) -> list[str]:
+    """What the candidate's newest change lists as ``together``. Its replacement belongs with the same releases."""
+    changes = (each for each in list_all(session, ChangeRequest, session.namespace) if each.spec.release == candidate)
+    own = (each for each in changes if environment in each.spec.environments)
+    newest = max(own, key=lambda each: str(each.metadata.creation_timestamp or ""), default=None)
+    return list(newest.spec.together or ()) if newest is not None else []

@@ -59,7 +59,11 @@ def _obstacle(s: Snapshot, companion: Companion, now: datetime) -> Verdict | Non
         return _for_people(
             waiting(reasons.COMPANION_NOT_READY, f"{subject}, which is not promoted yet: {command}"), now
         )
-    if promotion is None or companion.progress in (Progress.UNDER_WAY, Progress.DONE):
+    has_begun = companion.progress in (Progress.UNDER_WAY, Progress.DONE)
+    if has_begun and companion.release.spec.hold is not None:
+        message = f"{subject}, which was put on hold after it began: lockflight -n {s.stack} unhold {name}"
+        return _for_people(waiting(reasons.COMPANION_NOT_READY, message), now)
+    if promotion is None or has_begun:
         return None
     why = f"lockflight -n {s.stack} why {promotion.metadata.name}"
     if companion.progress is Progress.NOT_PROMOTED:

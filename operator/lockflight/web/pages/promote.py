@@ -20,7 +20,7 @@ from lockflight.operations.dead_ends import Foresight, Prospect
 from lockflight.operations.errors import CliError
 from lockflight.operations.objects import create, edit, get
 from lockflight.operations.promotions import ensure_promotion, setbacks
-from lockflight.operations.replacements import find_replacement
+from lockflight.operations.replacements import find_replacement, group_of_candidate
 from lockflight.operations.stacks import read_stack
 from lockflight.policy.changes.answers import last_rejected, rejecting_entry
 from lockflight.policy.changes.bulk import change_name_in_stack
@@ -82,6 +82,7 @@ class _Promoting:
         of_stack = self._objects.store.list(ChangeRequest, self._stack) if self._raises else ()
         self._rejected = last_rejected(of_stack, release.metadata.name, self._environment)
         self._replaces = self._find_replacement(app)
+        self._together = group_of_candidate(app, self._replaces.release, self._environment) if self._replaces else []
         self._misfits = self._judge_patterns() if self._raises and self._replaces is None else {}
         wanted = visit.request.query.get("standard", "")
         self._pattern = wanted if self._misfits.get(wanted, "there is none") is None else None
@@ -279,5 +280,6 @@ class _Promoting:
             "rollbackPlan": rollback_plan(values),
             "schedule": change_fields.schedule(self._visit, values),
             "replaces": self._replaces.dump() if self._replaces else None,
+            "together": self._together,
         }
         return {name: value for name, value in statements.items() if value}

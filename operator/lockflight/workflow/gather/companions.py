@@ -1,6 +1,7 @@
 """Find the releases that a promotion has to wait for, in the store. Does no I/O."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment import Environment
@@ -9,6 +10,7 @@ from lockflight.api.release import Release
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.companions import (
+    Companion,
     Companions,
     Progress,
     can_wait_for_others,
@@ -43,8 +45,9 @@ def companions_of(store: Store, s: Snapshot) -> Companions | None:
         if found is None and name not in own
     }
     by_version = sorted(filter(None, releases.values()), key=lambda each: version_order(each.spec.version))
-    lowest = {each.spec.application: each for each in reversed(by_version)}
-    return _with_progress(store, environment, release.spec.application, lowest, unknown)
+    # An older list may still name a version that is live, which must not stand in for the one that waits.
+    highest = {each.spec.application: each for each in by_version}
+    return _with_progress(store, environment, release.spec.application, highest, unknown)
 
 
 def _with_progress(
@@ -66,9 +69,15 @@ def _with_progress(
     if own is not None and own.progress is Progress.DONE:
         return None
     return Companions(
-        others=tuple(found.values()),
+        others=tuple(_with_current_release(store, each) for each in found.values()),
         unknown=unknown,
         is_retry=own is not None and own.is_retry,
         running={row.application: releases[row.release] for row in targets if row.release in releases},
         unverified=frozenset(row.application for row in targets if row.verified_at is None),
     )
+
+
+def _with_current_release(store: Store, companion: Companion) -> Companion:
+    """Read with tracking, so that a hold on it, or the end of one, is noticed at once."""
+    meta = companion.release.metadata
+    return replace(companion, release=store.get(Release, meta.namespace, meta.name) or companion.release)
