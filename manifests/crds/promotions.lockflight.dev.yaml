@@ -742,7 +742,7 @@ spec:
                       format: int64
                       type: integer
                     repeatedHooks:
-                      description: Hooks, as KIND/NAME, that ran a second time because of an interruption.
+                      description: Hooks, as KIND/NAME, that may have run twice, because an interruption lost their result.
                       items:
                         maxLength: 253
                         type: string
@@ -2647,7 +2647,8 @@ spec:
                             format: int64
                             type: integer
                           repeatedHooks:
-                            description: Hooks, as KIND/NAME, that ran a second time because of an interruption.
+                            description: Hooks, as KIND/NAME, that may have run twice, because an interruption lost their
+                              result.
                             items:
                               maxLength: 253
                               type: string

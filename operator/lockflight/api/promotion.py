@@ -289,7 +289,7 @@ class ComponentStatus(Schema):
     )
 
     repeated_hooks: Annotated[tuple[ObjectName, ...], Field(max_length=MAX_REPEATED_HOOKS)] | None = Field(
-        None, description="Hooks, as KIND/NAME, that ran a second time because of an interruption."
+        None, description="Hooks, as KIND/NAME, that may have run twice, because an interruption lost their result."
     )
 
     @property

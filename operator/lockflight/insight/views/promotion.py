@@ -325,7 +325,7 @@ def _only(roles: Sequence[str]) -> str:
 MARKS: Final = {Outcome.PASSED: "✓", Outcome.NOT_APPLICABLE: "·", Outcome.WAITING: "…", Outcome.DENIED: "✗"}
 _ORDER = (Outcome.DENIED, Outcome.WAITING, Outcome.PASSED, Outcome.NOT_APPLICABLE)
 _LOG_LINES = 10
-_REPEATED = "it ran again, because it could not be continued after an interruption"
+_REPEATED = "it may have run twice, because an interruption lost its result"
 
 PROGRESS_HEADERS: Final = ("what", "state", "revision", "message")
 """The columns of ``progress``."""

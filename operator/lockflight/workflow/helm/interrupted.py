@@ -86,7 +86,7 @@ async def expect_revision(
 
 
 async def record_repeated_hooks(run: Run, helm_release: str, hooks: Sequence[str]) -> None:
-    """Write that these hooks run for a second time, unless the status has them already. Raises PortError."""
+    """Write that these hooks may have run twice, unless the status has them already. Raises PortError."""
     component = next((each for each in run.status.components if each.helm_release == helm_release), None)
     known = (component.repeated_hooks or ()) if component is not None else ()
     new = [name for name in dict.fromkeys(hooks) if name not in known]
@@ -97,7 +97,7 @@ async def record_repeated_hooks(run: Run, helm_release: str, hooks: Sequence[str
         for each in run.status.components
     )
     await run.save(run.status.with_fields(components=components))
-    message = f"{helm_release}: {', '.join(new)} ran again, because it could not be continued after an interruption"
+    message = f"{helm_release}: {', '.join(new)} may have run twice, because an interruption lost its result"
     run.deps.events.emit(run.promotion, Severity.WARNING, reasons.HOOK_REPEATED, message)
 
 
