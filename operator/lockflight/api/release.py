@@ -57,6 +57,8 @@ DEFAULT_COMPONENT = "app"
 """The component's name in a Release with the short form ``chart``."""
 MOST_IMAGES = 256
 """How many images of a release are resolved to digests."""
+WITHHELD: Final = "lockflight-withheld-secret"
+"""Stands for a secret among the values of an adopted release. Helm's record keeps the real one."""
 
 
 class ReleaseType(StrEnum):
@@ -280,6 +282,7 @@ _IMMUTABLE = (
     "replace",
     "takeOver",
     "deleteData",
+    "adopts",
 )
 
 
@@ -324,6 +327,12 @@ class ReleaseSpec(Schema):
             "volumes, snapshots, namespaces and CRDs are never replaced, because their data would be lost: remove "
             "them from replace",
             "replace",
+        ),
+        Cel(
+            "!has(self.adopts) || (!has(self.basedOn) && "
+            "(!has(self.components) || self.components.all(c, has(c.chart))))",
+            "an adopted release only describes what runs: remove type, basedOn and external steps",
+            "adopts",
         ),
         Cel(
             "!has(self.components) || self.components.exists(c, has(c.chart))",
@@ -416,6 +425,11 @@ class ReleaseSpec(Schema):
         None,
         description="Objects, such as PersistentVolumeClaim/uploads, whose data a deployment of this release may "
         "delete. Rollbacks and removals keep it. Part of the release digest.",
+    )
+    adopts: Label | None = Field(
+        None,
+        description="Environment in which this release already runs. Promoting it there deploys nothing, and makes it "
+        "the starting point. It enters no other environment. Part of the release digest.",
     )
 
     def parts(self) -> tuple[ChartComponent, ...]:

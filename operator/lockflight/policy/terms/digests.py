@@ -91,6 +91,7 @@ def release_content(release: Release, chart_digests: Mapping[str, str]) -> dict[
         **({"replace": sorted(release.spec.replace)} if release.spec.replace else {}),
         **({"deleteData": sorted(release.spec.delete_data)} if release.spec.delete_data else {}),
         **({"takeOver": True} if release.spec.take_over else {}),
+        **({"adopts": release.spec.adopts} if release.spec.adopts else {}),
         **({"manifests": manifests} if (manifests := _manifests(release)) else {}),
     }
 
