@@ -1802,6 +1802,9 @@ spec:
                 items:
                   description: What would be deployed to one environment.
                   properties:
+                    adoption:
+                      description: 'true: what already runs becomes the starting point, untested.'
+                      type: boolean
                     allChanges:
                       description: 'If changes leaves something out: all changes with their complete values, as JSON,
                         compressed with gzip and encoded in Base64. lockflight diff shows them.'

@@ -2960,6 +2960,9 @@ spec:
                 items:
                   description: The release of one application that is running in this environment.
                   properties:
+                    adopted:
+                      description: 'true: the release was adopted as it ran, and not tested.'
+                      type: boolean
                     application:
                       description: Name of the application.
                       maxLength: 253
@@ -2970,6 +2973,9 @@ spec:
                       items:
                         description: The deployed revision of one Helm release.
                         properties:
+                          adopted:
+                            description: 'true: the Release was adopted as it ran, and not tested.'
+                            type: boolean
                           digest:
                             description: Digest of that Release. Absent if it was deleted.
                             maxLength: 71

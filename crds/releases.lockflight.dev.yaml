@@ -666,8 +666,10 @@ spec:
                 remove them from replace'
               rule: '!has(self.replace) || self.replace.all(o, !o.matches(''^(CustomResourceDefinition|Namespace|PersistentVolume|PersistentVolumeClaim|VolumeSnapshot|VolumeSnapshotContent)/''))'
             - fieldPath: .adopts
-              message: 'an adopted release only describes what runs: remove type, basedOn and external steps'
-              rule: '!has(self.adopts) || (!has(self.basedOn) && (!has(self.components) || self.components.all(c, has(c.chart))))'
+              message: 'an adopted release only describes what runs: remove type, basedOn, source, evidence and external
+                steps'
+              rule: '!has(self.adopts) || (!has(self.basedOn) && !has(self.source) && (!has(self.evidence) || size(self.evidence)
+                == 0) && (!has(self.components) || self.components.all(c, has(c.chart))))'
             - fieldPath: .components
               message: 'a release needs at least one chart: for external steps only, create a change with an activity'
               rule: '!has(self.components) || self.components.exists(c, has(c.chart))'
@@ -1225,7 +1227,7 @@ spec:
                       maxLength: 1024
                       type: string
                     verifiedAt:
-                      description: When all verifications had passed.
+                      description: When all verifications had passed, or when it was adopted.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string

@@ -73,6 +73,7 @@ NAVIGATION: dict[str, tuple[str, ...]] = {
         "docs/images.md",
         "docs/cluster-add-ons.md",
         "docs/adopt.md",
+        "docs/starting-point.md",
         "docs/deployers.md",
         "docs/try-deployers.md",
         "docs/change-systems.md",

@@ -4,7 +4,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, Literal
 
 from lockflight.policy.environments.revisions import changed_revision_message, helm_lock_message
@@ -14,8 +14,8 @@ from lockflight.policy.plans.images import with_images
 from lockflight.policy.terms import plan
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import HelmStatus, Ref, Revision
-from lockflight.ports.charts import CacheError
-from lockflight.ports.errors import GoneError
+from lockflight.ports.charts import CacheError, PulledChart
+from lockflight.ports.errors import ConflictError, GoneError
 from lockflight.ports.helm import (
     DEFAULT_OPTIONS,
     ApplyOptions,
@@ -26,6 +26,7 @@ from lockflight.ports.helm import (
     Rendered,
     RenderError,
 )
+from lockflight.ports.tools import NewRevision
 
 _Key = tuple[str, str]
 Step = Literal["hook", "apply", "wait"]
@@ -121,6 +122,32 @@ class FakeHelm:
     def put(self, namespace: str, revision: Revision) -> None:
         """Add a revision to the history, such as one that a killed process left pending."""
         self._kept[namespace, revision.helm_release].append(StoredRevision(revision))
+
+    def install_by_hand(
+        self, namespace: str, helm_release: str, chart: PulledChart, values: Mapping[str, Any], at: datetime
+    ) -> None:
+        """Run ``helm upgrade --install`` without Lockflight's labels."""
+        history, job = self._kept[namespace, helm_release], HelmJob(namespace, helm_release, chart, values, timedelta())
+        _supersede(history, is_upgrade=True)
+        revision = Revision(helm_release, _next(history), HelmStatus.DEPLOYED, created_at=at)
+        history.append(StoredRevision(revision, chart.digest, values, job))
+
+    async def begin_revision(self, namespace: str, new: NewRevision) -> None:
+        """Of the port Tools, as an adoption uses it: the new revision has to have what runs."""
+        history = self._kept[namespace, new.helm_release]
+        assert (new.values, tuple(new.objects)) == (history[-1].values, self._applied(history[-1].job))
+        if new.revision != _next(history):
+            msg = f"revision {new.revision} exists"
+            raise ConflictError(msg)
+        names = (plan.RELEASE_DIGEST_LABEL, plan.PLAN_LABEL, plan.PROMOTION_LABEL, plan.VERSION_LABEL)
+        revision = Revision(new.helm_release, new.revision, new.status, *(new.labels[name] for name in names))
+        history.append(replace(history[-1], revision=revision))
+
+    async def end_revision(self, namespace: str, helm_release: str, revision: int, *, deployed: bool) -> None:
+        history = self._kept[namespace, helm_release]
+        assert deployed
+        assert history[-1].revision.revision == revision
+        history[:-1] = [_with(each, HelmStatus.SUPERSEDED) if each.is_live else each for each in history[:-1]]
 
     def upgrade_by_hand(
         self, namespace: str, helm_release: str, status: HelmStatus = HelmStatus.DEPLOYED, **values: Any

@@ -132,6 +132,9 @@ class FakeTools:
 
     async def begin_revision(self, namespace: str, revision: NewRevision) -> None:
         async def call() -> None:
+            if plan.ARTIFACT_LABEL not in revision.labels:
+                await self._helm.begin_revision(namespace, revision)
+                return
             if revision.is_resumed:
                 self._helm.mark(namespace, revision.helm_release, revision.status)
                 return

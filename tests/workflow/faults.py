@@ -11,6 +11,7 @@ from lockflight.api.kinds import AnyObject
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.ports.errors import UnreachableError
 from lockflight.ports.helm import DEFAULT_OPTIONS, ApplyOptions, HelmJob, HelmOutcome, HelmResult
+from lockflight.ports.tools import NewRevision
 from tests.fakes import FakeCluster, FakeHelm
 
 T = TypeVar("T")
@@ -101,6 +102,9 @@ class FaultyHelm(FakeHelm):
         """Let the next rollback run until the event is set."""
         self._next_rollback = asyncio.Event()
         return self._next_rollback
+
+    async def begin_revision(self, namespace: str, new: NewRevision) -> None:
+        await self.faults.around(f"record {new.helm_release}", lambda: FakeHelm.begin_revision(self, namespace, new))
 
     async def upgrade(self, job: HelmJob) -> HelmResult:
         self.observe(job.helm_release)

@@ -21,6 +21,7 @@ from lockflight.adapters.kube import KubeCluster
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.common import API_VERSION, CREATOR_ANNOTATION
 from lockflight.api.kinds import BY_NAME, LIVING, AnyObject
+from lockflight.api.release import Chart
 from lockflight.assets import asset
 from lockflight.devcluster.external import ClusterLike
 from lockflight.policy.terms.helm_history import running_revisions
@@ -350,7 +351,7 @@ class FakeWorld(ProcessWorld):
     def start(self) -> Process:
         number = len(self.leaders) + 1
         self.leaders.append(FakeLeadership(f"operator-{number}", number))
-        return Process(
+        process = Process(
             clock=self.clock,
             cluster=self.cluster,
             helm=self.helm,
@@ -365,6 +366,16 @@ class FakeWorld(ProcessWorld):
             artifact_signatures=self.artifact_signatures,
             notify=self.notify,
         )
+        # Adoptions write Helm's storage through this port.
+        process.deps.tools.begin_revision = self.helm.begin_revision
+        process.deps.tools.end_revision = self.helm.end_revision
+        return process
+
+    async def install_by_hand(self, namespace: str, helm_release: str, values: Mapping[str, Any]) -> None:
+        """Deploy the usual chart with plain Helm."""
+        chart = Chart(**self.chart())
+        pulled = await self.charts.pull(chart, await self.charts.resolve(chart))
+        self.helm.install_by_hand(namespace, helm_release, pulled, values, self.clock.now())
 
     def chart(self) -> dict[str, Any]:
         return {"oci": "oci://registry.example/app", "version": "1.0.0"}

@@ -172,6 +172,8 @@ class HelmStorage:
         path = secrets_path(namespace, f"sh.helm.release.v1.{helm_release}.v{revision}")
         secret = await self._client.get(path, impersonate=user)
         before = _status(secret["metadata"].get("labels") or {})
+        if before is status is HelmStatus.DEPLOYED:
+            return True
         if not _may_follow(before, status):
             return False
         text = (secret.get("data") or {}).get("release", "")

@@ -514,6 +514,7 @@ class ChangePlan(Schema):
     removals: Removals | None = Field(
         None, description="What the promotion and its rollback would remove, the worst first."
     )
+    adoption: bool | None = Field(None, description="true: what already runs becomes the starting point, untested.")
 
 
 class Use(Schema):

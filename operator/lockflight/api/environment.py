@@ -594,6 +594,7 @@ class TargetStatus(Schema):
         description="In state Mixed, after a failure: what runs of each component. The other fields then describe the "
         "last complete deployment.",
     )
+    adopted: bool | None = Field(None, description="true: the release was adopted as it ran, and not tested.")
 
 
 # The default status, which the API server shows until the operator has written one.

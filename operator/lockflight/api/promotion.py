@@ -495,6 +495,9 @@ class PromotionStatus(Schema):
     irreversible: bool | None = Field(
         None, description="true: at the start, its release said that it cannot be rolled back."
     )
+    adoption: bool | None = Field(
+        None, description="true: it adopts what already runs, and deploys and tests nothing. See adopts of the Release."
+    )
 
 
 class Promotion(Restorable):

@@ -329,9 +329,10 @@ class ReleaseSpec(Schema):
             "replace",
         ),
         Cel(
-            "!has(self.adopts) || (!has(self.basedOn) && "
+            "!has(self.adopts) || (!has(self.basedOn) && !has(self.source) && "
+            "(!has(self.evidence) || size(self.evidence) == 0) && "
             "(!has(self.components) || self.components.all(c, has(c.chart))))",
-            "an adopted release only describes what runs: remove type, basedOn and external steps",
+            "an adopted release only describes what runs: remove type, basedOn, source, evidence and external steps",
             "adopts",
         ),
         Cel(
@@ -529,7 +530,7 @@ class Passage(Schema):
     environment_uid: Uid = Field("", alias="environmentUID", description="UID of the Environment.")
     digest: Digest = Field(description="Digest of the release at that time.")
     deployed_at: Time = Field(description="When Helm had deployed it.")
-    verified_at: Time | None = Field(None, description="When all verifications had passed.")
+    verified_at: Time | None = Field(None, description="When all verifications had passed, or when it was adopted.")
     signed_off_at: Time | None = Field(
         None, description="When the release had passed the environment: verified and signed off."
     )
@@ -742,3 +743,10 @@ class Release(Restorable):
     def hold(self) -> Reason | None:
         """The hold in force: its own, or that of a deleted release with its name."""
         return self.spec.hold or (self.status.earlier_hold if self.metadata.generation == 1 else None)
+
+    @property
+    def awaits_adoption(self) -> bool:
+        """Whether it describes what runs, and has not become the starting point yet."""
+        if self.spec.adopts is None:
+            return False
+        return not self.status.earlier_passages and not any(each.verified_at for each in self.status.environments)

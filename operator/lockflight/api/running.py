@@ -22,6 +22,7 @@ class RunningComponent(Schema):
     promotion_uid: Uid = Field(alias="promotionUID", description="UID of the Promotion that deployed it first.")
     verified: bool = Field(description="Whether that deployment was verified.")
     verified_at: Time | None = Field(None, description="If so, when the Release was last verified here.")
+    adopted: bool | None = Field(None, description="true: the Release was adopted as it ran, and not tested.")
 
 
 RunningComponents = Annotated[tuple[RunningComponent, ...], Field(max_length=MAX_RUNNING)]

@@ -147,9 +147,9 @@ def revert(app: App, *, environment: str, application: str | None, yes: bool) ->
     for row in rows:
         name = records[row.namespace, row.application]
         if name is None:
-            created, result = ensure_promotion(
-                app, _running(current.in_cluster_of(row), row.application), environment, None, Action.DEPLOY
-            )
+            release = _running(current.in_cluster_of(row), row.application)
+            action = Action.ROLLBACK if get(app, Release, release).spec.adopts else Action.DEPLOY
+            created, result = ensure_promotion(app, release, environment, None, action)
             output.show_object(app, created, PROMOTION.plural, f"{result}: it reverts the drift of {row.application}")
             continue
         written = edit(app, CHANGE_REQUEST, app.api.get(CHANGE_REQUEST, app.namespace, name), revert_drift_spec(row))

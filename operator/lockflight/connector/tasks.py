@@ -40,6 +40,7 @@ class Deployment:
     message: str
     failed_later: bool = False
     """Whether its metrics failed while it was watched."""
+    is_adoption: bool = False
 
     @classmethod
     def of(cls, promotion: Promotion) -> Self:
@@ -47,7 +48,14 @@ class Deployment:
         result = find(promotion.status.conditions, reasons.SUCCEEDED)
         spec = promotion.spec
         message, failed_later = result.message if result else "", failed_watch(promotion) is not None
-        return cls(spec.action, spec.release_ref.name, promotion.status.phase, message, failed_later)
+        return cls(
+            spec.action,
+            spec.release_ref.name,
+            promotion.status.phase,
+            message,
+            failed_later,
+            bool(promotion.status.adoption),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,6 +212,8 @@ def _history_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Re
 def _deployment_reports(key: str, use: Use, deployment: Deployment | None) -> Iterator[Report]:
     action = deployment.action if deployment else Action.ROLLBACK if use.rollback else Action.DEPLOY
     noun = {Action.DEPLOY: "Deployment", Action.ROLLBACK: "Rollback", Action.REMOVE: "Removal"}[action]
+    if deployment is not None and deployment.is_adoption:
+        noun = "Adoption"
     subject = f"{noun} in {use.environment}" + (f" (release {deployment.release})" if deployment else "")
     started = f"{subject} started at {format_utc(use.at)}.\n{plan_line(use.environment, use.plan_digest)}"
     yield Report(key, f"start-{use.promotion_uid}", started)

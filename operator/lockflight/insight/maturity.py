@@ -114,7 +114,11 @@ def maturity(
             )
     for promotion in all_promotions:
         train_name = train_by_release.get(promotion.spec.release_ref.name)
-        deployed = promotion.spec.action is Action.DEPLOY and started_at(promotion) is not None
+        deployed = (
+            promotion.spec.action is Action.DEPLOY
+            and not promotion.status.adoption
+            and started_at(promotion) is not None
+        )
         if train_name is not None and deployed and promotion.status.phase is Phase.SUCCEEDED:
             rows[train_name] = _add_passage(rows[train_name], promotion)
     metrics = tuple(rows.values())

@@ -164,6 +164,8 @@ class RecordedKind(StrEnum):
     BY_HAND = "By hand"
     REVERT = "Revert"
     """The operator reverted drift."""
+    ADOPTION = "Adoption"
+    """What already ran became the starting point, without a deployment and without tests."""
 
 
 UNWATCHED: Final = "Unwatched"
@@ -234,6 +236,7 @@ class RecordedChange:
             RecordedKind.DEPLOYMENT: f"Deployment of {release}",
             RecordedKind.ROLLBACK: f"Rollback to {release}",
             RecordedKind.REMOVAL: f"Removal of {release}",
+            RecordedKind.ADOPTION: f"Adoption of {release}",
             RecordedKind.ACTIVITY: self.what,
             RecordedKind.BY_HAND: f"Change by hand to {self.application}",
             RecordedKind.REVERT: f"Revert of drift of {self.application}",
@@ -494,7 +497,9 @@ class _Context:
         states = ended.get("clusters") or {} if spec is self._starts[key][-1] else {}
         return RecordedChange(
             record=record,
-            kind=_ACTIONS.get(str(facts.get("action")), RecordedKind.DEPLOYMENT),
+            kind=RecordedKind.ADOPTION
+            if facts.get("adoption")
+            else _ACTIONS.get(str(facts.get("action")), RecordedKind.DEPLOYMENT),
             environment=environment,
             tier=facts.get("tier") or self._tiers.at(spec, environment),
             application=str(facts.get("application", "")),
@@ -616,6 +621,7 @@ def count_by_kind(rows: Iterable[RecordedChange]) -> str:
         RecordedKind.DEPLOYMENT: ("deployment", "deployments"),
         RecordedKind.ROLLBACK: ("rollback", "rollbacks"),
         RecordedKind.REMOVAL: ("removal", "removals"),
+        RecordedKind.ADOPTION: ("adoption", "adoptions"),
         RecordedKind.ACTIVITY: ("activity", "activities"),
         RecordedKind.BY_HAND: ("modification by hand", "modifications by hand"),
         RecordedKind.REVERT: ("revert of drift", "reverts of drift"),

@@ -79,7 +79,7 @@ def check_fit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
 def strategy_of_helm(app: Session, release: Release, target: Environment) -> Strategy | None:
     """How Helm would undo a deployment of the release; None if it cannot, so that people have to."""
     application = release.spec.application
-    if release.spec.irreversible():
+    if release.spec.irreversible() or release.awaits_adoption:
         return None
     if not target.targets_of(application):
         return Strategy.UNINSTALL

@@ -141,10 +141,10 @@ def per_deployment(count: int, deployments: int) -> float | None:
 
 
 def _started(promotions: Iterable[Promotion], environments: Iterable[str]) -> list[tuple[datetime, Promotion]]:
-    """What was started in these environments, the earliest first."""
-    goals = frozenset(environments)
+    """What was started in these environments, the earliest first. An adoption delivers nothing."""
+    goals, delivering = frozenset(environments), (each for each in promotions if not each.status.adoption)
     started_promotions = [
-        (began, p) for p in promotions if p.spec.environment_ref.name in goals and (began := started_at(p))
+        (began, p) for p in delivering if p.spec.environment_ref.name in goals and (began := started_at(p))
     ]
     return sorted(started_promotions, key=lambda row: row[0])
 

@@ -80,6 +80,8 @@ class _RecordedState:
     """Corrections of drift since then whose records name no revisions, as in format 1. Each can have added one."""
     last: dict[_HelmReleaseKey, tuple[AuditRecord, Mapping[str, Any]]] = field(default_factory=dict)
     """The record of the last finished promotion of each Helm release, with its component."""
+    adopted: dict[_HelmReleaseKey, datetime] = field(default_factory=dict)
+    """When each adopted Helm release became a starting point. Until then, it was up to its old deployer."""
     sealed: dict[bytes, AuditRecord] = field(default_factory=dict)
     kept: frozenset[bytes] = frozenset()
     """Identities of records that are only in the archive, so that their content cannot be compared."""
@@ -154,6 +156,8 @@ def _note_promotion(recorded: _RecordedState, record: AuditRecord) -> None:
         recorded.ended.add(spec.subject.uid)
         for component in spec.facts.get("components") or ():
             helm_release = (_namespace(spec), str(component.get("helmRelease")))
+            if spec.facts.get("adoption") and component.get("state") == "Deployed":
+                recorded.adopted[helm_release] = spec.instant
             recorded.account(helm_release, component)
             if spec.action is AuditAction.FINISHED:
                 recorded.last[helm_release] = (record, component)
@@ -180,6 +184,8 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
         )
         record = recorded.applied.get(revision.promotion_uid)
         if not revision.promotion_uid:
+            if (adopted_at := recorded.adopted.get(deployment.helm_release_key)) and deployment.created <= adopted_at:
+                continue
             problem = "was not made by Lockflight"
         elif record is None and recorded.has_start(revision.promotion_uid, [cluster_of(deployment.namespace)]):
             continue

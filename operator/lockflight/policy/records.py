@@ -428,6 +428,7 @@ def _promotion_facts(promotion: Promotion) -> dict[str, Any]:
         "release": spec.release_ref.name,
         "environment": spec.environment_ref.name,
         "action": spec.action.value,
+        "adoption": status.adoption,
         "creator": promotion.metadata.creator,
         "statedReason": spec.reason,
         "namespace": status.plan.namespace if status.plan else None,

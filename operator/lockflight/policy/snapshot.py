@@ -78,7 +78,7 @@ class TargetPromotions(tuple[Promotion, ...]):
         """Durations of verified deployments, latest first; at least one second each."""
         rows = [
             (status.execution.started_at, max(status.verified_at - status.execution.started_at, timedelta(seconds=1)))
-            for status in (p.status for p in self)
+            for status in (p.status for p in self if not p.status.adoption)
             if status.execution is not None and status.execution.remediation is None and status.verified_at is not None
         ]
         return tuple(length for _, length in sorted(rows, reverse=True))
@@ -336,6 +336,14 @@ class Snapshot:
             # Each subclass answers questions that the API server was not asked.
             assumed.add("rights")
         return frozenset(assumed).union(*(each.assumptions for each in self.other_clusters))
+
+    @property
+    def adopts(self) -> bool:
+        """Whether the promotion makes what already runs the starting point of its target."""
+        spec = self.promotion.spec
+        if self.release is None or spec.action is not Action.DEPLOY:
+            return False
+        return self.release.awaits_adoption and self.release.spec.adopts == spec.environment_ref.name
 
     @property
     def route_changes(self) -> tuple[ChangeRequest, ...]:

@@ -411,7 +411,7 @@ def _with_deployment(row: Passage | None, promotion: Promotion, uid: str) -> Pas
         case Phase.SUCCEEDED if promotion.spec.action is Action.ROLLBACK:
             # Rollbacks are not signed off, so the sign-off or rejection of the earlier promotion remains.
             return base.with_fields(deployed_at=status.deployed_at, verified_at=status.verified_at)
-        case Phase.SUCCEEDED:
+        case Phase.SUCCEEDED if not status.adoption:
             return base.with_fields(
                 **arrived, signed_off_at=status.finished_at, withdrawn=None, images=images[:_MAX_IMAGES]
             )

@@ -94,6 +94,8 @@ async def set_promotable_condition(
 
     It is updated when the evidence or an environment changes, and renders plans for at most two environments.
     """
+    if release.spec.adopts is not None:
+        return release
     now, stack, uid = deps.clock.now(), release.metadata.namespace, release.metadata.uid
     environments = {e.metadata.name: e for e in deps.store.list(Environment, stack)}
     previous = find(release.status.conditions, reasons.PROMOTABLE)

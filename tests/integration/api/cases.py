@@ -85,6 +85,11 @@ def _fixed(kind: str, name: str, message: str, *, instead: Json, also: Json, bef
 _RELEASE = "{} of a release cannot be changed: create another version"
 _PROMOTION = "{} of a promotion cannot be changed: create another promotion"
 _UNHELD: Json = {"spec.hold": DROP}
+_ADOPTED: Json = {
+    "spec.adopts": "uat",
+    "spec.components": [{"name": "app", "chart": {"oci": "oci://registry.example/app", "version": "1.0.0"}}],
+    **dict.fromkeys(("spec.source", "spec.evidence", "spec.environments"), DROP),
+}
 
 _PAYMENTS: Json = {"application": "payments"}
 _FOUND: Json = {**EMERGENCY, "spec.releaseRef": DROP, "spec.unauthorised": _PAYMENTS}
@@ -595,6 +600,14 @@ CASES = [
     ),
     _fixed("Release", "replace", _RELEASE, instead={"spec.replace": ["Job/seed"]}, also=_UNHELD),
     _fixed("Release", "deleteData", _RELEASE, instead={"spec.deleteData": ["Secret/keys"]}, also=_UNHELD),
+    _fixed("Release", "adopts", _RELEASE, instead={"spec.adopts": "production"}, also=_UNHELD, before=_ADOPTED),
+    Case(
+        "Release",
+        "spec",
+        "an adopted release only describes what runs: remove type, basedOn, source, evidence and external steps",
+        _ADOPTED,
+        {**_ADOPTED, "spec.source": {"branch": "main"}},
+    ),
     _fixed("Release", "takeOver", _RELEASE, instead={"spec.takeOver": False}, also=_UNHELD),
     Case(
         "Release",

@@ -3247,6 +3247,10 @@ spec:
                   description: The release of one application that is running in this
                     environment.
                   properties:
+                    adopted:
+                      description: 'true: the release was adopted as it ran, and not
+                        tested.'
+                      type: boolean
                     application:
                       description: Name of the application.
                       maxLength: 253
@@ -3258,6 +3262,10 @@ spec:
                       items:
                         description: The deployed revision of one Helm release.
                         properties:
+                          adopted:
+                            description: 'true: the Release was adopted as it ran,
+                              and not tested.'
+                            type: boolean
                           digest:
                             description: Digest of that Release. Absent if it was
                               deleted.

@@ -201,6 +201,10 @@ spec:
             description: Current state. People write signOffs and attestations; the
               operator writes everything else.
             properties:
+              adoption:
+                description: 'true: it adopts what already runs, and deploys and tests
+                  nothing. See adopts of the Release.'
+                type: boolean
               application:
                 description: Application that the promotion changes.
                 maxLength: 253
@@ -1301,6 +1305,10 @@ spec:
                 items:
                   description: The deployed revision of one Helm release.
                   properties:
+                    adopted:
+                      description: 'true: the Release was adopted as it ran, and not
+                        tested.'
+                      type: boolean
                     digest:
                       description: Digest of that Release. Absent if it was deleted.
                       maxLength: 71

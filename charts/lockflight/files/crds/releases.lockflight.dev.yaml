@@ -104,6 +104,14 @@ spec:
           spec:
             description: The content of the release. Immutable, except hold.
             properties:
+              adopts:
+                description: Environment in which this release already runs. Promoting
+                  it there deploys nothing, and makes it the starting point. It enters
+                  no other environment. Part of the release digest.
+                maxLength: 40
+                minLength: 1
+                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                type: string
               application:
                 description: Name of the application.
                 maxLength: 40
@@ -706,6 +714,10 @@ spec:
                 version'
               rule: has(self.deleteData) == has(oldSelf.deleteData) && (!has(self.deleteData)
                 || self.deleteData == oldSelf.deleteData)
+            - fieldPath: .adopts
+              message: 'adopts of a release cannot be changed: create another version'
+              rule: has(self.adopts) == has(oldSelf.adopts) && (!has(self.adopts)
+                || self.adopts == oldSelf.adopts)
             - fieldPath: .basedOn
               message: basedOn is required with type Config or Hotfix, and not allowed
                 with other types
@@ -732,6 +744,12 @@ spec:
               message: 'volumes, snapshots, namespaces and CRDs are never replaced,
                 because their data would be lost: remove them from replace'
               rule: '!has(self.replace) || self.replace.all(o, !o.matches(''^(CustomResourceDefinition|Namespace|PersistentVolume|PersistentVolumeClaim|VolumeSnapshot|VolumeSnapshotContent)/''))'
+            - fieldPath: .adopts
+              message: 'an adopted release only describes what runs: remove type,
+                basedOn, source, evidence and external steps'
+              rule: '!has(self.adopts) || (!has(self.basedOn) && !has(self.source)
+                && (!has(self.evidence) || size(self.evidence) == 0) && (!has(self.components)
+                || self.components.all(c, has(c.chart))))'
             - fieldPath: .components
               message: 'a release needs at least one chart: for external steps only,
                 create a change with an activity'
@@ -1338,7 +1356,8 @@ spec:
                       maxLength: 1024
                       type: string
                     verifiedAt:
-                      description: When all verifications had passed.
+                      description: When all verifications had passed, or when it was
+                        adopted.
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string

@@ -226,8 +226,9 @@ def _running(environment: Environment) -> Block:
         return f"{text}, changed by hand" if drifted else text
 
     rows = [
-        (t.application, t.version, t.release, t.namespace, state(t), t.deployed_at, t.verified_at, t.digest)
+        (t.application, t.version, t.release, t.namespace, state(t), t.deployed_at, verified, t.digest)
         for t in environment.status.targets
+        for verified in ["no: adopted" if t.adopted else t.verified_at]
     ]
     headers = ("Application", "Version", "Release", "Namespace", "State", "Deployed", "Verified", "Digest")
     return table(headers, rows, "Nothing is running.")
@@ -267,7 +268,7 @@ def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) 
     started = [p for p in promotions if began(p) is not None]
     types = [change_type(p, m.change(p.status.change)) for p in started]
     actions = [p.spec.action for p in started]
-    deployed = [p for p in started if p.spec.action is Action.DEPLOY]
+    deployed = [p for p in started if p.spec.action is Action.DEPLOY and not p.status.adoption]
     fates = Fates((*m.environments, *history.releases.values(), *history.promotions))
     failed = failed_deployments(started, history.changes, fates)
     others = (p.status.phase for p in deployed if p.metadata.uid not in failed)
@@ -277,6 +278,7 @@ def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) 
         ("Succeeded", ends.count(End.SUCCESS)),
         ("Failed or rolled back", len(failed)),
         ("Ended unfinished", len(ends) - ends.count(End.SUCCESS) or None),
+        ("Adoptions started", sum(bool(p.status.adoption) for p in started) or None),
         ("Rollbacks started", actions.count(Action.ROLLBACK) or None),
         ("Removals started", actions.count(Action.REMOVE) or None),
         *((f"Under {kind.value} changes", sum(t is kind for t in types)) for kind in ChangeType),

@@ -362,7 +362,7 @@ def deployments(material: Material, promotions: Iterable[Promotion], empty: str)
             p.metadata.name,
             material.version(p.spec.release_ref.name),
             material.where(p.spec.environment_ref.name),
-            p.spec.action.value,
+            "Adopt" if p.status.adoption else p.spec.action.value,
             began(p),
             p.status.finished_at,
             p.status.change,

@@ -212,8 +212,9 @@ def _beside(release: Release) -> Block | None:
 def _passages(release: Release, m: Material) -> Block:
     order = {e.metadata.name: (e.spec.tier.rank, e.metadata.name) for e in m.environments}
     rows = [
-        (m.where(p.name), p.deployed_at, p.verified_at, passed, since_then, p.longest_soak, p.running_since, p.digest)
+        (m.where(p.name), p.deployed_at, verified, passed, since_then, p.longest_soak, p.running_since, p.digest)
         for p in sorted(release.status.environments, key=lambda p: order.get(p.name, (99, p.name)))
+        for verified in ["no: adopted" if release.spec.adopts else p.verified_at]
         for passed in ["no: it failed its watch period" if p.unhealthy else p.signed_off_at]
         for fate in [m.fates.of_release(m.stack, release.metadata.name, p.name)]
         for since_then in [fate.describe(m.zone) if fate else None]

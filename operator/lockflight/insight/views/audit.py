@@ -462,11 +462,13 @@ def _what(record: AuditRecord) -> str:
     facts = record.spec.facts
     match record.spec.action:
         case AuditAction.APPLIED:
-            return f"{facts.get('application')} {facts.get('version')} to {facts.get('environment')}"
+            how = "adopted as it runs in" if facts.get("adoption") else "to"
+            return f"{facts.get('application')} {facts.get('version')} {how} {facts.get('environment')}"
         case AuditAction.FINISHED:
             return ": ".join(filter(None, (facts.get("phase"), facts.get("message"))))
         case AuditAction.VERIFIED:
-            return ", ".join(f"{v.get('name')} {v.get('state')}" for v in facts.get("verification") or ())
+            results = (f"{v.get('name')} {v.get('state')}" for v in facts.get("verification") or ())
+            return "adopted, without tests" if facts.get("adoption") else ", ".join(results)
         case AuditAction.ROLLED_BACK:
             return f"{facts.get('way')}: {facts.get('why')}"
         case AuditAction.UNAUTHORIZED | AuditAction.OPERATED:

@@ -64,6 +64,8 @@ def event(record: AuditRecord, ratifications: Ratifications) -> Event:
         text, tone, detail = _decision(record, ratifications)
     elif spec.action is AuditAction.APPLIED:
         text, tone, detail = _start(record), Tone.BUSY, spec.facts.get("statedReason", "")
+    elif spec.action is AuditAction.VERIFIED and spec.facts.get("adoption"):
+        text, tone, detail = f"It was adopted in {spec.facts.get('namespace')}", Tone.GOOD, ""
     elif spec.action is AuditAction.FINISHED:
         text, tone, detail = _end(record)
     else:
@@ -87,9 +89,14 @@ def _decision(record: AuditRecord, ratifications: Ratifications) -> tuple[str, T
     return describe_decision(word, who), tone, ": ".join(filter(None, said))
 
 
+def _noun(record: AuditRecord) -> str:
+    facts = record.spec.facts
+    return "adoption" if facts.get("adoption") else _NOUNS.get(facts.get("action", ""), "deployment")
+
+
 def _start(record: AuditRecord) -> str:
     facts = record.spec.facts
-    verb = {"Rollback": "the rollback to", "Remove": "the removal of"}.get(facts.get("action", ""), "the deployment of")
+    verb = "the rollback to" if facts.get("action") == "Rollback" else f"the {_noun(record)} of"
     what = f"{verb} {facts.get('application')} {facts.get('version')}"
     return f"{name_in(record, facts.get('creator'))} started {what} in {record.spec.stack}/{facts.get('environment')}"
 
@@ -100,7 +107,7 @@ def _end(record: AuditRecord) -> tuple[str, Tone, str]:
     if record.spec.subject.kind == "ChangeRequest":
         how = "expired" if phase == "Expired" else f"was {phase.lower()}"
         return f"The change {how}", Tone.BAD if phase == "Rejected" else Tone.QUIET, ""
-    what = f"The {_NOUNS.get(facts.get('action', ''), 'deployment')} in {facts.get('environment')}"
+    what = f"The {_noun(record)} in {facts.get('environment')}"
     if phase == "Succeeded":
         return f"{what} succeeded", Tone.GOOD, ""
     how = phase.lower() if phase in ("Failed", "Expired") else f"was {describe_outcome(phase).lower()}"

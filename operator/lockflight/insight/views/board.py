@@ -339,7 +339,9 @@ def running_version(target: TargetStatus) -> str:
     """The version that runs in one cluster, or that of each component if a failure has left them mixed."""
     if target.state == PARTLY_REMOVED:
         return f"{target.version} (partly removed)"
-    return f"mixed [{describe_components(target.components)}]" if target.components else target.version
+    if target.components:
+        return f"mixed [{describe_components(target.components)}]"
+    return f"{target.version} (adopted)" if target.adopted else target.version
 
 
 def _versions(targets: Sequence[TargetStatus]) -> str:

@@ -58,6 +58,8 @@ def what_changes(change: ChangeRequest) -> list[str]:
 
 def _plan_lines(change: ChangeRequest, plan: ChangePlan, covers: Coverage | None) -> list[str]:
     """What changes in one environment. What is removed or replaced comes first, so that it is never left out."""
+    if plan.adoption:
+        return ["Adopts what already runs, without tests", "No object changes"]
     lines = [f"Removes {change.spec.release}"] if change.spec.removes else list(_versions(covers))
     lines += (f"{topic.capitalize()}: {names}" for topic, names in describe_removals(plan.removals, LOSSES, _MAX_NAMES))
     if plan.immutable:

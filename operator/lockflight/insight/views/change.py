@@ -340,7 +340,9 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
         yield Fact("source", f"{' '.join(parts)}{' by ' + ', '.join(source.authors) if source.authors else ''}")
     if release.spec.replace:
         yield Fact("may replace", ", ".join(release.spec.replace))
-    if release.spec.take_over:
+    if release.spec.adopts:
+        yield Fact("adopted", f"it describes what ran in {release.spec.adopts} before Lockflight, and was not tested")
+    elif release.spec.take_over:
         yield Fact("takes over", "objects that already run, where a component is deployed for the first time")
     yield Fact("evidence", ", ".join(_describe_evidence(release, change_diff.persons)) or "none")
     counted, exempt = change_diff.counted_evidence, change_diff.needs_no_evidence

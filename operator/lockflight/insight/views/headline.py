@@ -206,6 +206,11 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.VALUES_TOO_LARGE: "Values too large",
         reasons.VALUES_NOT_CANONICAL: "Invalid values",
         reasons.NO_OVERLAY: "No overlay for it",
+        reasons.ADOPTED_ELSEWHERE: "Adopted elsewhere",
+        reasons.ALREADY_MANAGED: "Too late to adopt",
+        reasons.ADOPTION_MISMATCH: "Not what runs",
+        reasons.SECRET_WITHHELD: "Lacks a secret value",
+        reasons.STARTING_POINT_LOST: "Starting point is gone",
         reasons.RENDER_FAILED: "Chart does not render",
         reasons.HELM_STORAGE_UNREADABLE: "Helm storage unreadable",
         reasons.ENVIRONMENT_INVALID: "Environment is invalid",
@@ -520,6 +525,8 @@ def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
             by_program = (promotion.metadata.creator or "").startswith("system:serviceaccount:")
             is_automatic = by_program or (fate is not None and fate.came_automatically)
             return Headline("Automatic rollback" if is_automatic else "Manual rollback", Tone.ROLLBACK)
+        case Phase.SUCCEEDED if status.adoption:
+            return Headline("Adopted", Tone.QUIET)
         case Phase.SUCCEEDED if status.watch is not None and status.watch.state in _WATCHED:
             return _WATCHED[status.watch.state]
         case Phase.SUCCEEDED:

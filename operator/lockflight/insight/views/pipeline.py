@@ -130,6 +130,8 @@ def _verification(target: TargetStatus) -> Headline:
         return Headline("Left after a failure", Tone.BAD)
     if target.state == "PartlyRemoved":
         return Headline("Partly removed", Tone.BAD)
+    if target.adopted:
+        return Headline("Adopted", Tone.QUIET)
     if target.verified_at is not None or target.state in (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF):
         return Headline("Verified", Tone.GOOD)
     return Headline("Not verified", Tone.QUIET)

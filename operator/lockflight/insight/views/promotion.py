@@ -408,8 +408,10 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
     """The release, the environment, and the phase of a promotion. With its ``environment``, also what runs now."""
     spec, status = promotion.spec, promotion.status
     phase = status.phase or Phase.WAITING
-    preposition = "from" if spec.action is Action.REMOVE else "to"
-    yield f"{spec.action.value} {spec.release_ref.name} {preposition} {spec.environment_ref.name}"
+    verb, preposition = spec.action.value, "from" if spec.action is Action.REMOVE else "to"
+    if status.adoption:
+        verb, preposition = "Adopt", "in"
+    yield f"{verb} {spec.release_ref.name} {preposition} {spec.environment_ref.name}"
     instead = runs_instead(promotion, environment)
     if instead is not None:
         yield instead
@@ -422,7 +424,7 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
     if succeeded is None:
         yield "the operator has not processed it yet"
     elif instead is not None and phase is Phase.SUCCEEDED and _targets_of(promotion, environment):
-        yield "it was deployed and verified at the time"
+        yield "it was adopted at the time" if status.adoption else "it was deployed and verified at the time"
     elif succeeded.message:
         yield succeeded.message if instead is None else f"when it ended: {succeeded.message}"
     if status.watch is not None:

@@ -104,6 +104,8 @@ def _way(promotion: Promotion, *, needs_sign_off: bool) -> Iterator[Step]:
     yield step("Gates", "Open", status.execution.started_at if status.execution else None, is_done=has_started)
     if status.waves and has_started:
         yield from map(_wave, status.waves)
+    elif status.adoption:
+        yield step("Adoption", "Done", status.deployed_at, is_done=is_deployed)
     else:
         yield step(_WORK[action], "Done", status.deployed_at, is_done=is_deployed)
         if action is not Action.REMOVE:
@@ -111,7 +113,7 @@ def _way(promotion: Promotion, *, needs_sign_off: bool) -> Iterator[Step]:
             yield step("Verification", word, status.verified_at, is_done=is_verified)
     is_asked = bool(status.sign_offs) or status.phase is Phase.AWAITING_SIGN_OFF
     # Today's rules say nothing about a promotion that has succeeded under earlier ones.
-    if is_asked or (needs_sign_off and action is Action.DEPLOY and not has_succeeded):
+    if is_asked or (needs_sign_off and action is Action.DEPLOY and not status.adoption and not has_succeeded):
         yield step("Sign-off", "Given", status.finished_at, is_done=has_succeeded)
 
 
@@ -160,6 +162,8 @@ def describe_phase(promotion: Promotion) -> str:
             return f"It was deployed to {environment}, and needs {missing} before it can go further"
         case Phase.SUCCEEDED if promotion.spec.action is Action.REMOVE:
             return f"It was removed from {environment}"
+        case Phase.SUCCEEDED if status.adoption:
+            return f"It was adopted as it ran in {environment}, without a deployment and without tests"
         case Phase.SUCCEEDED:
             is_checked = bool(status.verification) and all(each.state == "Passed" for each in status.verification)
             again = " again" if promotion.spec.action is Action.ROLLBACK else ""

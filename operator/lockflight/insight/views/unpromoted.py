@@ -83,7 +83,8 @@ class _Entrance:
         results = [each is not None and (each.metadata.name, each.metadata.uid) in passed for each in self.upstream]
         has_passed = any(results) if results and self.environment.spec.require is Require.ANY else all(results)
         is_refused = any(self.name in obstacle.environments for obstacle in release.status.obstacles)
-        return has_passed and not is_refused and release.status.digest is not None and release.hold is None
+        may_move = release.status.digest is not None and release.hold is None and release.spec.adopts is None
+        return has_passed and not is_refused and may_move
 
 
 @dataclass(frozen=True, slots=True)

@@ -149,6 +149,8 @@ def _takes_train(
     spec = change.spec
     if spec.type is not ChangeType.NORMAL or spec.hotfix is not None or spec.removes or not spec.release:
         return False
+    if release.spec.adopts is not None:
+        return False
     # A test environment counts the approvals of a route under production's rules, without knowing what runs there.
     running = environment.targets_of(release.spec.application) if environment.metadata.name == effective.name else ()
     routes = effective.spec.routes.enabled if effective.spec.routes else ()

@@ -209,7 +209,7 @@ def _promotion(spec: AuditRecordSpec) -> dict[str, Any]:
 def _with_record(status: dict[str, Any], spec: AuditRecordSpec) -> dict[str, Any]:
     """The status of a promotion's outline after one more of its records."""
     facts = spec.facts
-    status = status | ({"change": facts["changeName"]} if facts.get("changeName") else {})
+    status = status | _only(facts, "adoption") | ({"change": facts["changeName"]} if facts.get("changeName") else {})
     match spec.action:
         case AuditAction.APPLIED if spec.key and "execution" in status:
             wave = {"cluster": cluster_of(facts["namespace"]), "state": "Deploying", "startedAt": spec.at}
@@ -226,7 +226,7 @@ def _with_record(status: dict[str, Any], spec: AuditRecordSpec) -> dict[str, Any
             return status | ({"watch": _only(facts, "state", "until", "finishedAt")} if "until" in facts else {})
         case AuditAction.FINISHED:
             parts = [_only(each, "name", "helmRelease", "state", "revision") for each in facts.get("components") or ()]
-            ended = _only(status, "application", "change", "authorization", "watch")
+            ended = _only(status, "application", "change", "authorization", "watch", "adoption")
             course = facts.get("course") or _inferred_course(status, spec)
             return ended | {"phase": facts["phase"], "components": parts} | course
     return status

@@ -45,7 +45,7 @@ def automatic_promotions(
 
     ``promotions`` and ``releases`` are those that ``ApplicationHistory`` selects.
     """
-    if release.status.digest is None or release.hold is not None or release.metadata.deletion_timestamp is not None:
+    if not _moves_by_itself(release):
         return
     for name, effective in sorted(environments.items()):
         into_environment = [p for p in promotions if p.spec.environment_ref.name == name]
@@ -61,6 +61,11 @@ def automatic_promotions(
             and upstream_passed(release, effective, environments, uids)
         ):
             yield retry or AutomaticPromotion(promotion_name(release.metadata.name, name), name)
+
+
+def _moves_by_itself(release: Release) -> bool:
+    is_stopped = release.hold is not None or release.metadata.deletion_timestamp is not None
+    return release.status.digest is not None and release.spec.adopts is None and not is_stopped
 
 
 def _retry(
@@ -177,7 +182,7 @@ def environments_to_draft_for(
     No second change is drafted after one was rejected, canceled, or expired. ``promotions`` and ``releases`` are those
     that ``ApplicationHistory`` selects, ``changes`` those of the stack.
     """
-    if release.status.digest is None or release.hold is not None or release.metadata.deletion_timestamp:
+    if not _moves_by_itself(release):
         return
     name = release.metadata.name
     requested = {e for change in changes if change.spec.release == name for e in change.spec.environments}
@@ -210,10 +215,13 @@ def draft_change(
     Without ``risk``, the assessment is left to the person who creates the change.
     """
     name, version = release.spec.application, release.spec.version
+    title, what = f"{name} {version} to {environment}", "is to be deployed to"
+    if release.awaits_adoption:
+        title, what = f"Adopt {name} {version} in {environment}", "already runs, and is to be the starting point of"
     return ChangeRequestSpec(
         type=ChangeType.STANDARD if pattern else ChangeType.NORMAL,
-        title=f"{name} {version} to {environment}"[:256],
-        reason=f"{release.metadata.name} is to be deployed to {environment}, which requires a change.",
+        title=title[:256],
+        reason=f"{release.metadata.name} {what} {environment}, which requires a change.",
         release_ref=Ref(name=release.metadata.name),
         environments=(environment,),
         standard_change_ref=Ref(name=pattern) if pattern else None,
@@ -230,6 +238,9 @@ def _assessment(risk: Risk) -> str:
 
 def draft_rollback_plan(release: Release, *, first: bool, irreversible: bool) -> RollbackPlan | None:
     """Return the release's own rollback plan, or else one with Helm; None if people have to write it."""
+    if release.awaits_adoption:
+        step = "Nothing is deployed. To undo the adoption, hand the service back to its old deployer (docs/leaving.md)."
+        return RollbackPlan(strategy=Strategy.MANUAL, steps=(step,))
     plan = release.spec.rollback_plan
     if plan is not None and not (first and plan.strategy is Strategy.HELM_ROLLBACK):
         return RollbackPlan(strategy=plan.strategy, steps=plan.steps)

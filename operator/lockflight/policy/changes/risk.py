@@ -17,6 +17,7 @@ from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.removals import deleted_data
+from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.difference import (
     PlanDifference,
     VersionStep,
@@ -269,6 +270,8 @@ def target_difference(inputs: GateInput) -> PlanDifference | str:
     plan, running = inputs.snapshot.plan, inputs.snapshot.running_footprints
     if not isinstance(plan, Plan):
         return plan.message if plan else "there is no plan yet"
+    if inputs.snapshot.adopts:
+        return nothing_changes(inputs.release)
     if running is None or isinstance(running, PlanProblem):
         return running.message if running else "it has not been read yet what runs there"
     return compare_with_plan(

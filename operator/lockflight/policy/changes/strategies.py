@@ -29,18 +29,27 @@ class Reversal:
     """Whether Helm's history has no revision at all."""
     irreversible: Sequence[str]
     removes: bool
+    adopts: bool = False
 
     @classmethod
     def of(
-        cls, history: TargetHistory, undoing: Collection[str], irreversible: Sequence[str], *, removes: bool
+        cls,
+        history: TargetHistory,
+        undoing: Collection[str],
+        irreversible: Sequence[str],
+        *,
+        removes: bool,
+        adopts: bool = False,
     ) -> "Reversal":
         """``undoing`` are the UIDs of the promotions that would be taken back."""
-        return cls(way_back(history, undoing=undoing), not history.revisions, irreversible, removes)
+        return cls(way_back(history, undoing=undoing), not history.revisions, irreversible, removes, adopts)
 
     def objection(self, strategy: Strategy) -> Verdict | None:
         """A verdict against a strategy, whose message follows its name; None if it is possible."""
         is_first = not any(self.way.revisions.values())
         match strategy:
+            case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if self.adopts:
+                return waiting(reasons.NO_ROLLBACK_TARGET, "but an adoption deploys nothing that Helm could take back")
             case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if self.irreversible:
                 cause = "a removal deletes Helm's history" if self.removes else "reversible: false"
                 return waiting(reasons.IRREVERSIBLE, f"which cannot roll back {', '.join(self.irreversible)} ({cause})")
@@ -67,6 +76,7 @@ def reversal_of(s: Snapshot) -> Reversal:
         {s.promotion.metadata.uid},
         s.plan.irreversible if isinstance(s.plan, Plan) else declared,
         removes=s.promotion.spec.action is Action.REMOVE,
+        adopts=s.adopts,
     )
 
 

@@ -47,7 +47,7 @@ def superseded_by(s: Snapshot) -> Promotion | None:
     own_version = version_order(s.release.spec.version)
     for peer in sorted((p for p in s.other_promotions if _can_supersede(p, s.promotion)), key=creation_order):
         release = s.releases_by_name.get(peer.spec.release_ref.name)
-        if release is None or peer.spec.action is not Action.DEPLOY or peer.spec.abort:
+        if release is None or release.spec.adopts or peer.spec.action is not Action.DEPLOY or peer.spec.abort:
             continue
         is_higher = _type(release) is _type(s.release) and version_order(release.spec.version) > own_version
         if is_higher and not _takes_later_train(s, release, s.release):
@@ -65,8 +65,10 @@ def _takes_later_train(s: Snapshot, release: Release, other: Release) -> bool:
 
 
 def redeploys_current_release(s: Snapshot) -> bool:
-    """Whether the promotion deploys the same release that was last promoted here."""
-    if s.release is None or not s.release.status.digest or s.promotion.spec.action is not Action.DEPLOY:
+    """Whether the promotion deploys the same release that was last promoted here. An adopted one takes a rollback."""
+    if s.release is None or not s.release.status.digest:
+        return False
+    if s.promotion.spec.action is not (Action.ROLLBACK if s.release.spec.adopts else Action.DEPLOY):
         return False
     digest = s.release.status.digest
     deployed = [r for r in running_revisions(s.revisions) if r.promotion_uid]

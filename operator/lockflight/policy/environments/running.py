@@ -96,6 +96,7 @@ class TargetHistory:
             promotion_uid=revision.promotion_uid,
             verified=is_verified,
             verified_at=passage.verified_at if passage else None,
+            adopted=True if release is not None and release.spec.adopts else None,
         )
 
     def last_versions(self) -> frozenset[str]:

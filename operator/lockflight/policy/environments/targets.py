@@ -232,6 +232,7 @@ def _without_promotion(running: RunningComponent, failed: Promotion) -> TargetSt
         state=Phase.SUCCEEDED.value,
         deployed_at=status.finished_at,
         verified_at=running.verified_at,
+        adopted=running.adopted,
     )
 
 
@@ -330,6 +331,7 @@ def _target_status(promotion: Promotion, releases: Mapping[str, Release]) -> Tar
         state=(status.phase or Phase.WAITING).value,
         deployed_at=status.deployed_at,
         verified_at=status.verified_at,
+        adopted=release.spec.adopts is not None or None,
     )
 
 

@@ -186,7 +186,7 @@ def forecast_return(objects: Stack, release: Release, target: str, now: datetime
     """Forecast new values or a rollback in an environment that the release has passed; None if nobody asks for one."""
     s = objects.outlook(release, target).snapshot
     passage = find_passage(s, target)
-    if passage is None or not passage.signed:
+    if passage is None or not (passage.signed or release.spec.adopts):
         return None
     own = (each for each in s.upstream_promotions if each.spec.environment_ref.name == target)
     waiting = next((each for each in own if _waits_to_deploy(each)), None)
@@ -233,7 +233,7 @@ def _order(objects: Stack, release: Release, target: str, now: datetime) -> Iter
 def _before(objects: Stack, release: Release, name: str, now: datetime) -> Sequence[str]:
     """Return the environments that must be passed directly before ``name``. Its route may skip some."""
     s = objects.outlook(release, name).snapshot
-    if s.environment is None or s.effective is None:
+    if s.environment is None or s.effective is None or release.spec.adopts is not None:
         return ()
     return expected_path(GateInput(s, release, s.environment, s.effective), now).names
 
@@ -246,6 +246,8 @@ def _stage(
     s = outlook.snapshot
     effective, tier = objects.effective_environments[name], objects.effective_environments[name].spec.tier.value
     row = find_passage(s, name)
+    if row is not None and release.spec.adopts is not None:
+        return PathStage(name, tier, row.deployed_at, row.deployed_at, row.deployed_at, passed=row), release
     if row is not None and row.signed_off_at is not None and row.signed:
         return PathStage(name, tier, row.deployed_at, row.deployed_at, row.signed_off_at, passed=row), release
     reached = _reached(effective, _before(objects, release, name, now), stages, now)

@@ -99,6 +99,8 @@ def _check_permissions(inputs: GateInput, target: str, recheck_at: datetime) -> 
 
 def _check_deployer(inputs: GateInput, plan: Plan, recheck_at: datetime) -> Verdict | None:
     """Helm, Argo CD, or Flux can carry out the plan as it is."""
+    if inputs.snapshot.adopts:
+        return None
     if (problem := inputs.snapshot.tool_problem) is not None:
         return waiting(problem.reason, problem.message, recheck_at)
     if canary_problem := _canary_problem(inputs, plan):

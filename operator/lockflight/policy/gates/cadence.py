@@ -55,6 +55,8 @@ def _evaluate(inputs: GateInput, calendar: ReleaseCalendar, now: datetime) -> Ve
         return too_early or not_applicable("trains do not apply to activities")
     if inputs.removal:
         return too_early or not_applicable("trains do not apply to removals")
+    if inputs.snapshot.adopts:
+        return too_early or not_applicable("trains do not apply to adoptions")
     if inputs.effective.spec.tier not in _TIERS_WITH_TRAINS:
         return too_early or not_applicable("trains apply only to tiers UAT and Production")
     if not schedule:

@@ -119,6 +119,10 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
             f"change {name} is for {environments}: add {environment} to its spec.environments, or create another "
             "change",
         )
+    is_ordinary = spec.type is ChangeType.NORMAL and spec.hotfix is None and spec.replaces is None
+    if inputs.snapshot.adopts and not is_ordinary:
+        command = change_command(inputs.release, environment, None)
+        return denied(reasons.CHANGE_TYPE_NOT_ALLOWED, f"an adoption needs an ordinary normal change: {command}")
     accepted = accepted_change_types(control)
     if spec.type not in accepted:
         allowed = ", ".join(accepted) or "none, because its spec.changeControl has no approvals"

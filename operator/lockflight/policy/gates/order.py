@@ -10,9 +10,11 @@ from lockflight.api.promotion import Outcome
 from lockflight.api.release import ReleaseType
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.starting_point import refuse_adoption
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.gates.way_ahead import next_step_upstream
+from lockflight.policy.plans.adoption import adopted_elsewhere
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import short_digest
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
@@ -33,7 +35,16 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         if any(TargetHistory.of(inputs.snapshot).verified_passages(inputs.release)):
             return passed(f"{name} was verified in {environment} before")
         return denied(reasons.NEVER_VERIFIED_IN_ENVIRONMENT, _never_verified(inputs))
-    return _check_upstream(inputs, now)
+    return _check_adoption(inputs) if inputs.release.spec.adopts else _check_upstream(inputs, now)
+
+
+def _check_adoption(inputs: GateInput) -> Verdict:
+    release, environment = inputs.release, inputs.effective.name
+    refusal = adopted_elsewhere(release, environment) or refuse_adoption(TargetHistory.of(inputs.snapshot), release)
+    if refusal is not None:
+        return denied(refusal.reason, refusal.message)
+    message = f"{release.metadata.name} has passed no environment, and is only adopted as it runs in {environment}"
+    return passed(message, reasons.STARTING_POINT)
 
 
 def _check_upstream(inputs: GateInput, now: datetime) -> Verdict:

@@ -139,6 +139,8 @@ def _promotion(facts: Mapping[str, Any], promotion: Promotion | None) -> _Descri
     release, environment, action = facts.get("release"), facts.get("environment"), facts.get("action")
     if news is News.DEPLOYED and action != "Deploy":
         text = "is running again" if action == "Rollback" else "was removed"
+    elif news is News.DEPLOYED and facts.get("adoption"):
+        text = "was adopted"
     details = list(_failures(promotion)) if news is News.FAILED and promotion else []
     if news is News.FAILED and not details and facts.get("reason") not in (None, phase):
         details.append(f"Reason: {facts['reason']}")

@@ -53,7 +53,8 @@ def value_layers(
     The order is: component, the Release's values for the environment, Environment, the Environment's values for the
     application, then ``external`` (valuesFrom) in order. Helm itself adds the chart's defaults below them.
 
-    A component with manifests gets none of these, so that nobody can select the overlay of another environment.
+    A component with manifests gets none of these, so that nobody can select the overlay of another environment. An
+    adopted release gets only its own, because it was deployed without the Environment.
     """
     name = f"Release {release.metadata.name}"
     if component.manifests is not None:
@@ -69,6 +70,8 @@ def value_layers(
             f"{name} spec.environments.{environment}.components.{component.name}.values",
             component_values.values if component_values else None,
         ),
+    ]
+    of_environment = [
         (f"Environment {environment} spec.values", spec.values),
         (
             f"Environment {environment} spec.applications.{release.spec.application}.values",
@@ -76,6 +79,8 @@ def value_layers(
         ),
         *external,
     ]
+    if release.spec.adopts is None:
+        layers += of_environment
     return [(source, values) for source, values in layers if values]
 
 

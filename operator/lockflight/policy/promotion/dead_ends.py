@@ -72,7 +72,7 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
     passage = _passage_through(way, name)
     again = f"lockflight -n {way.stack} promote {release.metadata.name} --env {name}"
     if passage is not None:
-        if passage.signed:
+        if passage.signed or release.spec.adopts is not None:
             return None
         if cause := passage.withdrawn or passage.unhealthy:
             message = f"its result in {name} no longer counts ({cause}): when that is settled, run {again}"

@@ -18,7 +18,7 @@ from lockflight.policy.gates import evaluate
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.records import audit_subject
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.commands import close_guard_command
+from lockflight.policy.terms.commands import close_guard_command, promote_command
 from lockflight.policy.terms.gate_traits import gates_where
 
 MAX_TRIES: Final = 3
@@ -85,7 +85,8 @@ def why_not_restorable(s: Snapshot, target: TargetStatus, drift: Drift) -> str |
 
 def redeploy_command(target: TargetStatus, environment: Environment) -> str:
     """Return the command that deploys the release again."""
-    return f"lockflight -n {environment.metadata.namespace} promote {target.release} --env {environment.metadata.name}"
+    command = promote_command(environment.metadata.namespace, target.release, environment.metadata.name)
+    return f"{command} --rollback" if target.adopted else command
 
 
 def gave_up_message(row: DriftStatus) -> str:

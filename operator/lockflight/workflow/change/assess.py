@@ -38,6 +38,8 @@ from lockflight.policy.environments.waves import (
     recorded_deployment,
     without_nothing_to_remove,
 )
+from lockflight.policy.environments.way_back import WayBack
+from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.definitions import goes_back
 from lockflight.policy.plans.difference import (
     MASKED,
@@ -63,6 +65,7 @@ from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob, RenderError
 from lockflight.workflow.audit.release_record import recorded_promotions
 from lockflight.workflow.gather import gatherer, selftest
+from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import look_up_ahead
 from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.definitions import live_definitions, running_with_definitions
@@ -109,6 +112,7 @@ class Assessment:
     """What it and its rollback remove, in any cluster."""
     reversal: Reversal | None = None
     """How it can be taken back; None if that is not known, or no change is required there."""
+    adopts: bool = False
 
     @property
     def targets(self) -> tuple[PatternTarget, ...]:
@@ -231,6 +235,8 @@ async def _assess_target(  # noqa: PLR0913
         planned = await with_kept_digest(deps, planned, release, effective, stored)
     if isinstance(planned, PlanProblem):
         return planned
+    if release.awaits_adoption and not removes:
+        return await _assess_adoption(deps, release, environment, effective, ignored_promotions, planned, revisions)
     if not removes:
         await look_up_ahead(deps, release, environment, effective, planned.plan)
     difference = await _compare_with_running(deps, release, planned.plan, revisions)
@@ -288,6 +294,49 @@ async def _assess_target(  # noqa: PLR0913
         removals=removals,
         immutable=immutable,
         reversal=reversal,
+    )
+
+
+async def _assess_adoption(  # noqa: PLR0913
+    deps: Deps,
+    release: Release,
+    environment: Environment,
+    effective: EffectiveEnvironment,
+    ignored_promotions: Collection[str],
+    planned: Planned,
+    revisions: tuple[Revision, ...] | PlanProblem,
+) -> Assessment | PlanProblem:
+    """Nobody is asked to approve a release that differs from what runs."""
+    if isinstance(revisions, PlanProblem):
+        return revisions
+    if not ignored_promotions and (
+        problem := await find_adoption_problem(deps, release, effective, planned, revisions)
+    ):
+        return problem
+    meta, application, plan = environment.metadata, release.spec.application, planned.plan
+    promotions = deps.store.by_index(
+        Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, target_value(application, meta.name)
+    )
+    recorded = await recorded_promotions(deps, environment, application)
+    failed, ended = failure_history(promotions, meta.name, ignored_promotions, recorded)
+    difference = nothing_changes(release)
+    facts = Facts(
+        tier=environment.spec.tier, delta=difference, irreversible=plan.irreversible, failed=failed, ended=ended
+    )
+    return Assessment(
+        environment=meta.name,
+        application=application,
+        plan=plan,
+        delta=difference,
+        risk=compute_risk(facts),
+        base=running_digest(revisions),
+        summary=_summary(deps, release, plan, f"adopts version {release.spec.version} as it runs, without tests", ()),
+        first=False,
+        release=release,
+        planned=planned,
+        revisions=revisions,
+        reversal=Reversal(WayBack({}), is_empty=False, irreversible=(), removes=False, adopts=True),
+        adopts=True,
     )
 
 
@@ -398,6 +447,8 @@ async def add_field_changes(
 
 
 async def _changes_or_problem(deps: Deps, assessment: Assessment) -> Sequence[WholeChange] | str:
+    if assessment.adopts:
+        return ()
     try:
         return await _compare_clusters(deps, assessment)
     except (PortError, RenderError) as error:

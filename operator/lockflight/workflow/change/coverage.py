@@ -20,7 +20,12 @@ def covered_releases(
     used, limit = used_environments(change), listed_per_environment(len(change.spec.environments))
     covers = {each.environment: each for each in change.status.covers}
     for name, assessment in assessed.items():
-        if name not in used and isinstance(assessment, Assessment) and _knows_what_runs(assessment):
+        if (
+            name not in used
+            and isinstance(assessment, Assessment)
+            and not assessment.adopts
+            and _knows_what_runs(assessment)
+        ):
             release, clusters = assessment.release, assessment.by_cluster.values() or (assessment,)
             releases = deps.store.siblings(release.metadata.namespace, assessment.application)
             running = running_versions(*(each.revisions for each in clusters))

@@ -43,7 +43,7 @@ async def _summarize(
     deps: Deps, change: ChangeRequest, assessment: Assessment, effective: EffectiveEnvironment
 ) -> CustodySummary | None:
     release, entry, name = assessment.release, effective.spec.entry, assessment.environment
-    if entry is None or not (entry.reviews or entry.artifacts):
+    if entry is None or not (entry.reviews or entry.artifacts) or assessment.adopts:
         return None
     if (environment := deps.store.get(Environment, release.metadata.namespace, effective.name)) is None:
         return None

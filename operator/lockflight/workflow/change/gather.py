@@ -324,7 +324,7 @@ def unreachable_environments(deps: Deps, change: ChangeRequest, release: Release
 
     passed_environments = {row.name for row in release.status.environments}
     # Emergencies may skip environments, and hotfixes take a shorter path.
-    in_order = change.spec.type is not ChangeType.EMERGENCY and change.spec.hotfix is None
+    in_order = change.spec.type is not ChangeType.EMERGENCY and change.spec.hotfix is None and not release.spec.adopts
     unreachable = [
         (name, problem)
         for name in change.spec.environments
@@ -503,11 +503,18 @@ def _plan_for_environment(change: ChangeRequest, assessment: EnvironmentAssessme
     row = with_version(change, row, assessment.plan.digest_version)
     before = next((plan for plan in change.status.plans if plan.environment == assessment.environment), None)
     if before is not None and assessment.environment in used_environments(change) and not change.spec.removes:
-        kept_fields = {"base": before.base, "risk": before.risk, "risk_reasons": before.risk_reasons}
+        kept_fields = {
+            "base": before.base,
+            "risk": before.risk,
+            "risk_reasons": before.risk_reasons,
+            "adoption": before.adoption,
+        }
         return row.with_fields(
             **kept_fields, summary=before.summary, immutable=before.immutable, removals=before.removals
         )
-    row = row.with_fields(immutable=assessment.immutable, removals=assessment.removals or None)
+    row = row.with_fields(
+        immutable=assessment.immutable, removals=assessment.removals or None, adoption=assessment.adopts or None
+    )
     if not controlled:
         return row.with_fields(base=assessment.base)
     reasons_ = tuple(text[:512] for text in assessment.risk.reasons[:16])

@@ -24,7 +24,7 @@ def covered_by_sign_offs(deps: Deps, s: Snapshot) -> Coverage | None:
     release, promotion = s.release, s.promotion
     if release is None or s.effective is None or promotion.status.covers is not None:
         return promotion.status.covers
-    if not _has_sign_offs(s.effective) or promotion.spec.action is Action.REMOVE:
+    if not _has_sign_offs(s.effective) or promotion.spec.action is Action.REMOVE or s.adopts:
         return None
     here = running_versions(*(each.revisions for each in (s, *s.other_clusters)))
     with deps.store.without_tracking():

@@ -29,6 +29,7 @@ from lockflight.policy.approvals.lasting import rejection_subject
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
 from lockflight.policy.environments.settings import drift_mode
+from lockflight.policy.environments.starting_point import lost_starting_point
 from lockflight.policy.environments.targets import application_revisions
 from lockflight.policy.environments.waves import (
     as_recorded,
@@ -50,6 +51,7 @@ from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
 from lockflight.workflow.audit.release_record import adverse_events, recorded_promotions
 from lockflight.workflow.gather import clusters, live_objects, selftest
+from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import with_artifact_facts
 from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.definitions import running_with_definitions
@@ -482,17 +484,45 @@ async def _read_bound_target(
     if isinstance(plan, Planned) and not environment.cluster:
         stored = stored_for_promotion(snapshot.promotion, snapshot.change)
         plan = await with_kept_digest(deps, plan, release, effective, stored)
+    if isinstance(plan, Planned) and release.spec.adopts is not None:
+        plan = await _starting_point_problem(deps, snapshot, release, effective, plan) or plan
     if isinstance(plan, PlanProblem):
         return Gathered(replace(snapshot, plan=plan))
     data_labels = await read_data_classes(deps, target, plan.plan, fresh=read_again, known=labels)
+    snapshot = replace(snapshot, plan=plan.plan, data_labels=data_labels)
+    if not snapshot.adopts:
+        snapshot = await _with_facts_for_applying(deps, snapshot, release, effective, plan, read_again=read_again)
+    return Gathered(snapshot, plan)
+
+
+async def _with_facts_for_applying(
+    deps: Deps,
+    snapshot: Snapshot,
+    release: Release,
+    effective: EffectiveEnvironment,
+    plan: Planned,
+    *,
+    read_again: bool,
+) -> Snapshot:
     if snapshot.promotion.status.execution is None:
-        snapshot = await _with_obstacles(deps, snapshot, release, plan, revisions, fresh=read_again)
+        snapshot = await _with_obstacles(deps, snapshot, release, plan, snapshot.revisions, fresh=read_again)
     elif is_between_clusters(snapshot.promotion):
         snapshot = replace(snapshot, tool_problem=await find_tool_problem(deps, snapshot, plan))
     tool_settings = await judge_before_start(deps, snapshot, plan, fresh=read_again)
-    snapshot = replace(snapshot, plan=plan.plan, data_labels=data_labels, tool_settings=tool_settings)
+    snapshot = replace(snapshot, tool_settings=tool_settings)
     snapshot = await with_artifact_facts(deps, snapshot, may_ask=not read_again)
-    return Gathered(await _with_recorded_scans(deps, snapshot, plan.plan, effective), plan)
+    return await _with_recorded_scans(deps, snapshot, plan.plan, effective)
+
+
+async def _starting_point_problem(
+    deps: Deps, s: Snapshot, release: Release, effective: EffectiveEnvironment, plan: Planned
+) -> PlanProblem | None:
+    """Why an adoption, or a rollback to an adopted release, cannot start."""
+    if s.promotion.status.phase is not None and s.promotion.status.phase.executing:
+        return None
+    return (
+        await find_adoption_problem(deps, release, effective, plan, s.revisions) if s.adopts else lost_starting_point(s)
+    )
 
 
 async def _with_recorded_scans(deps: Deps, s: Snapshot, plan: Plan, effective: EffectiveEnvironment) -> Snapshot:

@@ -286,7 +286,7 @@ async def _compare_releases(
             if await _was_handed_over(deps, namespace, base.newest.helm_release, live[ref], revisions):
                 continue
             expected = writers.with_allowed(obj, live[ref])
-            found = await _compare_object(deps, namespace, base.newest.helm_release, expected, live[ref], spec)
+            found = await compare_object(deps, namespace, base.newest.helm_release, expected, live[ref], spec)
             fields += (replace(difference, ref=ref) for difference in found)
         results.append((base, fields))
     return results
@@ -304,7 +304,7 @@ async def _was_handed_over(
     return False
 
 
-async def _compare_object(
+async def compare_object(
     deps: Deps,
     namespace: str,
     helm_release: str,

@@ -377,6 +377,8 @@ async def assign_trains(
     A new release gets a train. It moves to the next one only if its train departs while a promotion is waiting.
     Where rules need approval, a calendar without an approved version changes nothing.
     """
+    if release.spec.adopts is not None:
+        return (), None
     stack, now = release.metadata.namespace, deps.clock.now()
     rows = {row.calendar: row for row in release.status.trains}
     times: list[datetime] = []

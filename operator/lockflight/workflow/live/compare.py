@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from functools import partial
 from typing import Any, Final
 
 import structlog
@@ -15,30 +14,27 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.environments.replaced import is_image
-from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, image_registries
+from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.environments.targets import promoted_application
-from lockflight.policy.live.additions import describe_remedy
-from lockflight.policy.live.canary_objects import is_canary, possible_copies
+from lockflight.policy.live.canary_objects import is_canary
 from lockflight.policy.live.expected import ExpectedObject, closest_manifests
 from lockflight.policy.live.facts import has_pods, ref_of
 from lockflight.policy.live.manifest_comparison import (
     Difference,
     affects_pods,
     break_glass_writes,
-    compare_with_manifests,
 )
 from lockflight.policy.plans.hooks import is_hook
-from lockflight.policy.plans.images import with_planned_names
 from lockflight.policy.plans.writers import with_keys
 from lockflight.policy.promotion.canaries.following import allowed_images, foreign_images
 from lockflight.policy.snapshot import EffectiveEnvironment
-from lockflight.policy.terms.digests import IgnoredFields
 from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.ports.kubernetes import Live
 from lockflight.ports.operator import Severity
 from lockflight.workflow.gather.snapshot import effective_environment
+from lockflight.workflow.gather.workloads import describe_with_remedy, read_workloads, workload_differences
 from lockflight.workflow.helm.run import Failure, PlannedRun
 from lockflight.workflow.live.configuration import SOURCES_INTERVAL as SOURCES_INTERVAL
 from lockflight.workflow.live.configuration import configuration_pending as configuration_pending
@@ -62,7 +58,9 @@ _MIN_SLEEP: Final = timedelta(seconds=1)
 _MAX_TOGETHER: Final = 8
 """How many environments are compared at the same time if their turns are due."""
 _ATTEMPTS: Final = 3
-_MESSAGE_LIMIT: Final = 1024
+
+describe_differences = describe_with_remedy
+"""Its released name."""
 
 
 async def compare_applied(run: PlannedRun) -> Failure | None:
@@ -70,7 +68,7 @@ async def compare_applied(run: PlannedRun) -> Failure | None:
     answer."""
     try:
         applied = await _applied_objects(run)
-        live = await _read_live(run.deps, run.namespace, applied)
+        live = await read_workloads(run.deps, run.namespace, applied)
     except RefusedError as refusal:
         return Failure(run.shown(f"could not compare what was applied with the rendered manifests: {refusal}"))
     # What the deployment has left on purpose does not fail it, even if it is drift.
@@ -78,14 +76,14 @@ async def compare_applied(run: PlannedRun) -> Failure | None:
     for obj in applied:
         found = live.objects.get(ref_of(obj, run.namespace), {})
         expected.append(with_keys(obj, found, writers.kept_keys(obj, found)))
-    differences = _differences(run.deps, expected, live, run.effective, run.namespace)
+    differences = workload_differences(run.deps, expected, live, run.effective, run.namespace)
     if not differences:
         return None
     stack = run.promotion.metadata.namespace
     run.deps.metrics.count("applied_otherwise_total", stack=stack, environment=run.effective.name)
     return Failure(
         run.shown(
-            f"live objects in {run.namespace} differ from the rendered manifests: {describe_differences(differences)}"
+            f"live objects in {run.namespace} differ from the rendered manifests: {describe_with_remedy(differences)}"
         )
     )
 
@@ -98,7 +96,9 @@ async def compare_images(
     if not workloads:
         return ()
     live = await deps.target.live(namespace, tuple(ref_of(obj, namespace) for obj in workloads), pods=False)
-    return tuple(each for each in _differences(deps, workloads, live, effective, namespace) if is_image(each.path))
+    return tuple(
+        each for each in workload_differences(deps, workloads, live, effective, namespace) if is_image(each.path)
+    )
 
 
 async def _applied_objects(run: PlannedRun) -> tuple[Mapping[str, Any], ...]:
@@ -119,40 +119,6 @@ async def _recorded_manifests(
         msg = f"Helm's record is missing or unreadable: {', '.join(missing)} in {namespace}"
         raise RefusedError(msg)
     return tuple(obj for recorded in records if recorded for obj in recorded.applied if affects_pods(obj))
-
-
-async def _read_live(deps: Deps, namespace: str, rendered: Sequence[Mapping[str, Any]]) -> Live:
-    """The live objects, and pods if any of the objects creates some."""
-    if not rendered:
-        return Live({})
-    refs = tuple(dict.fromkeys((*(ref_of(obj, namespace) for obj in rendered), *possible_copies(rendered))))
-    return await deps.target.live(namespace, refs, pods=any(map(has_pods, rendered)))
-
-
-def _differences(
-    deps: Deps, applied: Sequence[Mapping[str, Any]], live: Live, effective: EffectiveEnvironment, namespace: str
-) -> tuple[Difference, ...]:
-    """How ``live`` differs from what was applied, without the sidecars, additions, and fields that are allowed."""
-    images = effective.spec.entry.images if effective.spec.entry else None
-    ignored = IgnoredFields(drift_ignored_fields(effective.spec))
-    sidecars, additions = images.local if images else (), accepted_additions(effective.spec, deps.options.additions)
-    if registries := image_registries(effective.spec):
-        renamed = partial(with_planned_names, planned=applied, registries=registries, others=sidecars)
-        live = Live({ref: renamed(obj) for ref, obj in live.objects.items()}, tuple(map(renamed, live.pods)))
-    writers = writers_in(deps, namespace, effective.spec, applied)
-    expected = (writers.with_allowed(obj, live.objects.get(ref_of(obj, namespace), {})) for obj in applied)
-    return compare_with_manifests(expected, live.objects, live.pods, sidecars, ignored, namespace, additions=additions)
-
-
-def describe_differences(differences: Sequence[Difference]) -> str:
-    """The differences as one message, which may be cut, and the setting that accepts additions to pods."""
-    remedy = describe_remedy(addition for each in differences for addition in each.additions)
-    ending = _cut(f". {remedy}", _MESSAGE_LIMIT // 2) if remedy else ""
-    return _cut("; ".join(each.readable for each in differences), _MESSAGE_LIMIT - len(ending)) + ending
-
-
-def _cut(text: str, limit: int) -> str:
-    return text if len(text) <= limit else f"{text[: limit - 1]}…"
 
 
 async def keep_comparing(deps: Deps) -> None:
@@ -350,7 +316,7 @@ def _describe_targets(deps: Deps, environment: Environment) -> Sequence[str]:
         )
         for row in environment.status.targets
     }
-    return [f"{name}: {describe_differences(differences)}" for name, differences in last_results.items() if differences]
+    return [f"{name}: {describe_with_remedy(differences)}" for name, differences in last_results.items() if differences]
 
 
 async def _compare_target(
@@ -363,7 +329,7 @@ async def _compare_target(
     expected = await deps.comparisons.applied(
         stamp, row.namespace, lambda: read_expected(deps, environment, row, promotion)
     )
-    read = await _read_live(deps, row.namespace, [obj.manifests[0] for obj in expected])
+    read = await read_workloads(deps, row.namespace, [obj.manifests[0] for obj in expected])
     differences = _differences_unless_unchanged(deps, expected, read, effective, row.namespace, stamp)
     foreign = _foreign_images(deps, environment, effective, promotion, read)
     try:
@@ -389,8 +355,10 @@ def _differences_unless_unchanged(
     inputs = (versions, effective.spec, deps.store.namespace(namespace))
     if deps.comparisons.matches.get((stamp, namespace)) == inputs:
         return ()
-    applied = closest_manifests(expected, lambda manifest: _differences(deps, [manifest], live, effective, namespace))
-    differences = _differences(deps, tuple(applied), live, effective, namespace)
+    applied = closest_manifests(
+        expected, lambda manifest: workload_differences(deps, [manifest], live, effective, namespace)
+    )
+    differences = workload_differences(deps, tuple(applied), live, effective, namespace)
     if not differences and versions and all(map(all, versions)):
         deps.comparisons.matches[stamp, namespace] = inputs
     return differences

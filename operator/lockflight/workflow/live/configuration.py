@@ -157,7 +157,7 @@ async def _compare(
     sources: Sequence[Source],
 ) -> Outcome:
     release = deps.store.get(Release, environment.metadata.namespace, target.release)
-    if release is None:
+    if release is None or release.spec.adopts is not None:
         return Outcome()
     promotion = deps.store.promotion(target.promotion_uid)
     if promotion is not None and (switch := changed_deployer(promotion_in(environment, promotion), effective, target)):

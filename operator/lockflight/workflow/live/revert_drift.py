@@ -211,6 +211,8 @@ def _reinstall_jobs(
     if not helm_releases:
         return ()
     names, planned, release = ", ".join(helm_releases), read.planned, read.snapshot.release
+    if release is not None and release.spec.adopts is not None:
+        return f"{names} was uninstalled, and the chart of an adopted release is never applied"
     if planned is None or release is None or planned.plan.digest != target.plan_digest or not planned.charts:
         return f"{names} was uninstalled, and the current configuration differs from the approved one"
     components = {c.helm_release: c for c in planned.plan.components}

@@ -16,6 +16,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.release import ChartComponent, Release
 from lockflight.policy.environments.revisions import newest_revision, removal_plan, revision_is_verified
 from lockflight.policy.environments.settings import drift_rules_in_plan
+from lockflight.policy.plans.adoption import adopted_elsewhere, withheld_secret
 from lockflight.policy.plans.cluster_scoped import ClusterScope, defined_apis
 from lockflight.policy.plans.footprint import data_uses
 from lockflight.policy.plans.images import BY_DIGEST, PlannedImages, images_of
@@ -76,8 +77,9 @@ async def plan_for(  # noqa: PLR0913
 
     ``kept_images``: those of a deployment that has begun, which it continues to name by tag.
     """
-    if (missing := missing_overlay(release, environment.metadata.name)) is not None:
-        return missing
+    name = environment.metadata.name
+    if (misfit := adopted_elsewhere(release, name) or missing_overlay(release, name)) is not None:
+        return misfit
     kept = frozenset(image for image in kept_images if not BY_DIGEST.search(image))
     try:
         return await _make_plan(deps, stack, release, environment, effective, target, secrets=secrets, kept=kept)
@@ -147,7 +149,7 @@ async def _make_plan(  # noqa: PLR0913
         effective=effective,
         target=target,
         chart_digests=_resolved_chart_digests(release),
-        sources=await rendering.read_sources(deps, stack, effective, secrets=secrets),
+        sources=() if release.spec.adopts else await rendering.read_sources(deps, stack, effective, secrets=secrets),
         cluster=await _cluster_scope(deps, environment, target),
         kept_images=kept,
     )
@@ -155,6 +157,8 @@ async def _make_plan(  # noqa: PLR0913
     for part in parts:
         subject = f"the values of component {part.name} in {environment.metadata.name}"
         check_values_size(real[part.name].values, subject, deps.options.values_max_bytes)
+        if (withheld := withheld_secret(release, part.name, real[part.name].values)) is not None:
+            raise _ProblemError(withheld)
     key = _cache_key(inputs, real, await deps.helm.capabilities_digest(target))
     async with deps.plan_cache.making(key), deps.working_on(target):
         cached = deps.plan_cache.get(key)
@@ -244,7 +248,9 @@ async def _render(
     unsupported = await _find_unsupported(deps, inputs, jobs, rendered, stand_ins, examples)
     named_images = {image for each in rendered for obj in each.objects for image in images_of(obj)}
     public_images = (image for image in named_images if not stand_ins.within(image))
-    images = await resolve_images(deps, release, public_images, inputs.kept_images)
+    # A tag may have moved since the pods of an adopted release were started, so its digest would be a guess.
+    kept_images = named_images if release.spec.adopts else inputs.kept_images
+    images = await resolve_images(deps, release, public_images, kept_images)
     planned_parts = [
         await asyncio.to_thread(
             plan_part,
@@ -277,7 +283,7 @@ async def _find_unsupported(
     def other_stand_ins(source: Source) -> Any:
         return StandIns().replace(source.values, f"other {source.name}", other_examples(examples.get(source.name)))
 
-    if (tool := inputs.tool) is None:
+    if (tool := inputs.tool) is None or inputs.release.spec.adopts:
         return ""
     if not deps.has_helm_steps and (cause := unsupported_values(inputs.effective.name, inputs.effective.spec)):
         return cause

@@ -27,6 +27,7 @@ from lockflight.policy.environments.revisions import (
     revision_for_charts,
     rollback_targets,
 )
+from lockflight.policy.environments.starting_point import describe_loss
 from lockflight.policy.environments.targets import obsolete_helm_releases, promoted_application
 from lockflight.policy.environments.waves import next_wave
 from lockflight.policy.live.manifest_comparison import Drift
@@ -70,6 +71,7 @@ from lockflight.workflow.live.compare import compare_applied
 from lockflight.workflow.live.replaced import find_replacement
 from lockflight.workflow.plans.rendering import comparable_objects
 from lockflight.workflow.promotion import canaries, external, metrics
+from lockflight.workflow.promotion.adopt import adopt
 from lockflight.workflow.promotion.external import Pause
 from lockflight.workflow.promotion.monitor import begin_watch, begin_watch_of_cluster
 from lockflight.workflow.promotion.phases import enter_phase, finished_status, permission_revoked
@@ -89,6 +91,7 @@ class Stage(StrEnum):
     """Where the execution of a promotion is."""
 
     REMOVING = "Removing"
+    ADOPTING = "Adopting"
     BACKING_OUT = "BackingOut"
     APPLYING = "Applying"
     """The components in order, with the external steps between them."""
@@ -106,6 +109,8 @@ def stage_of(status: PromotionStatus) -> Stage:
     """The stage of a promotion in phase Deploying or Verifying."""
     if status.plan is not None and status.plan.removes:
         return Stage.REMOVING
+    if status.adoption:
+        return Stage.ADOPTING
     if status.execution is not None and status.execution.remediation is not None:
         return Stage.BACKING_OUT
     if status.phase is not Phase.VERIFYING:
@@ -156,6 +161,8 @@ async def _run_stage(run: Run, gathered: Gathered, *, resumed: bool) -> Failure 
     match stage_of(run.status):
         case Stage.REMOVING:
             return _pause(await remove(run, gathered, is_bound=await _namespace_is_bound(run), resumed=resumed))
+        case Stage.ADOPTING:
+            return _pause(await adopt(run, gathered, resumed=resumed))
         case Stage.BACKING_OUT:
             await remediate(run, None)
             return None
@@ -320,7 +327,7 @@ async def _apply_components(
         if run.running.aborted.is_set():
             return Failure(run.running.abort_message, aborted=True)
         target = targets.get(component.helm_release)
-        if _is_deployed(run, component, targets) and not (target and await has_lost_objects(run, target)):
+        if _is_deployed(run, component, targets) and not (target and await _needs_repair(run, target)):
             last_revision = newest_revision(run.revisions, component.helm_release)
             unplanned = await _note_deployed(run, component, last_revision.revision if last_revision else 0)
             if unplanned is not None:
@@ -356,6 +363,12 @@ async def _apply_components(
         await prune(run)
     await _begin_verification(run)
     return None
+
+
+async def _needs_repair(run: PlannedRun, target: Revision) -> bool:
+    """Whether a rollback has to apply the revision that runs. Nothing else removes the drift of an adopted release."""
+    drift = run.snapshot.drift if run.snapshot is not None and run.release.spec.adopts else None
+    return (isinstance(drift, Drift) and bool(drift.digest)) or await has_lost_objects(run, target)
 
 
 def _deployer_name(run: PlannedRun) -> str:
@@ -470,6 +483,8 @@ async def _action_after(
 
 async def _upgrade_job(run: PlannedRun, component: PlannedComponent, revision: int) -> HelmJob | str:
     """How to install or upgrade a component, or why that would not be what was approved."""
+    if run.release.spec.adopts is not None:
+        return describe_loss(run.release)
     approved = await approve_component(run, component, revision)
     if isinstance(approved, str):
         return approved
@@ -553,7 +568,8 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
         message = "; ".join(filter(None, ("applied and verified; waiting for sign-off", kept)))
     else:
         where = ", ".join(wave.cluster for wave in run.status.waves) or run.namespace
-        result = f"{release.metadata.name} runs in {where} and is verified"
+        how = "as it was adopted" if release.spec.adopts else "and is verified"
+        result = f"{release.metadata.name} runs in {where} {how}"
         message = "; ".join(filter(None, (result, kept, describe_kept_fields(status))))
         generation = run.promotion.metadata.generation
         status = finished_status(status, Phase.SUCCEEDED, reasons.SUCCEEDED, message, now, generation=generation)

@@ -180,6 +180,9 @@ def status_with_gates(
         # A label in Helm's storage may be no version. Gate Version is closed then, and says so.
         with suppress(ValueError):
             status = status.with_fields(route=route_of_promotion(snapshot, verdicts, now))
+    if snapshot.release is not None:
+        is_adoption = snapshot.release.spec.adopts is not None and snapshot.promotion.spec.action is Action.DEPLOY
+        status = status.with_fields(adoption=is_adoption or None)
     gates = tuple(
         GateStatus(
             name=v.gate,

@@ -379,14 +379,15 @@ async def _write_intent(
     promotion, now = snapshot.promotion, deps.clock.now()
     deployed = snapshot.release if promotion.spec.action is Action.DEPLOY else None
     removes = promotion.spec.action is Action.REMOVE
-    verb, reason = ("removing", reasons.REMOVING) if removes else ("applying", reasons.DEPLOYING)
+    reason = reasons.REMOVING if removes else reasons.DEPLOYING
+    verb, where = ("removing", "from") if removes else ("adopting", "in") if snapshot.adopts else ("applying", "to")
     status = enter_phase(
         status_with_gates(promotion.status, snapshot, verdicts, now),
         Phase.DEPLOYING,
         now,
         f"all gates are open; {verb}",
     )
-    message = f"{verb} {promotion.spec.release_ref.name} {'from' if removes else 'to'} {plan.namespace}"
+    message = f"{verb} {promotion.spec.release_ref.name} {where} {plan.namespace}"
     generation = promotion.metadata.generation
     # After the first of several clusters, this is the same execution.
     began = promotion.status.execution.started_at if promotion.status.execution else now
@@ -402,7 +403,7 @@ async def _write_intent(
         release_digest=snapshot.release.status.digest if snapshot.release else None,
         covers=covered_by_sign_offs(deps, snapshot),
         authorization=permit,
-        artifacts=deployed_artifacts(snapshot, now) or None,
+        artifacts=None if snapshot.adopts else deployed_artifacts(snapshot, now) or None,
         irreversible=True if deployed is not None and deployed.spec.irreversible() else None,
         forecast=None,
         # That of the cluster before.

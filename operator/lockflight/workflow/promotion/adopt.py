@@ -1,0 +1,117 @@
+"""Make what already runs the starting point of a target. Nothing is applied, so nothing is ever backed out."""
+
+from datetime import datetime
+
+from lockflight.api.promotion import ComponentStatus, Phase
+from lockflight.policy.environments.revisions import newest_revision, next_revision
+from lockflight.policy.environments.starting_point import refuse_adoption
+from lockflight.policy.terms.plan import HelmStatus, PlanProblem, helm_labels
+from lockflight.ports.errors import RefusedError
+from lockflight.ports.tools import NewRevision
+from lockflight.workflow.audit import trail
+from lockflight.workflow.gather.adoption import AdoptedComponent, read_adopted
+from lockflight.workflow.gather.gatherer import Gathered
+from lockflight.workflow.helm.live_metadata import edit_metadata
+from lockflight.workflow.helm.run import Failure, PlannedRun, Run, seal_intent, stopped_before
+from lockflight.workflow.promotion.phases import finished_status, permission_revoked
+from lockflight.workflow.promotion.waves import finish_cluster
+
+
+async def adopt(run: Run, gathered: Gathered, *, resumed: bool) -> datetime | None:
+    """Execute an adoption. Returns when to continue in the next cluster, if there is one.
+
+    Raises PortError if the cluster does not answer; it is resumed later then.
+    """
+    await seal_intent(run, gathered, ())
+    run.revisions = gathered.snapshot.revisions
+    failure: Failure | None = Failure("its release, its rules, or its target changed while it was interrupted")
+    try:
+        if isinstance(run, PlannedRun):
+            failure = await _why_it_stops(run, resumed=resumed) or await _record_components(run)
+    except RefusedError as error:
+        failure = Failure(f"the API server refused a request: {error}", summary="A request was refused")
+    if failure is not None:
+        await _fail(run, failure)
+        return None
+    now = run.deps.clock.now()
+    run.status = run.status.with_fields(deployed_at=now)
+    until = await finish_cluster(run, gathered.snapshot.environment)
+    if until is None:
+        # The way back only leads to what has this time.
+        run.status = run.status.with_fields(verified_at=now)
+        release, environment = run.promotion.spec.release_ref.name, run.promotion.spec.environment_ref.name
+        await _end(run, Phase.SUCCEEDED, f"{release} is adopted as the starting point of {environment}")
+    return until
+
+
+async def _why_it_stops(run: PlannedRun, *, resumed: bool) -> Failure | None:
+    if run.running.aborted.is_set():
+        return Failure(run.running.abort_message, aborted=True)
+    # Gate Order has asked this, except in tier Local.
+    if (refusal := refuse_adoption(run.target_history, run.release)) is not None:
+        return Failure(refusal.message)
+    revoked = await permission_revoked(run.deps, run.promotion) if resumed else None
+    return stopped_before("the adoption", revoked) if revoked is not None else None
+
+
+async def _record_components(run: PlannedRun) -> Failure | None:
+    """Give each Helm release a revision of this promotion that has exactly what runs."""
+    found = await read_adopted(run.deps, run.release, run.effective, run.planned, run.revisions)
+    if isinstance(found, PlanProblem):
+        return Failure(found.message, summary="It is not what runs")
+    for status, component in zip(run.status.components, found, strict=True):
+        name, number = status.helm_release, status.made[0]
+        await run.fence()
+        if not _is_recorded(run, status):
+            if next_revision(run.revisions, name) != number:
+                return Failure(f"somebody else has deployed Helm release {name} meanwhile")
+            await _add_revision(run, component, number)
+        await run.deps.tools.end_revision(run.namespace, name, number, deployed=True)
+        recorded = await run.deps.helm.recorded(run.namespace, name, number)
+        contents = recorded.contents if recorded is not None else None
+        run.note(status.name, "Deployed", revision=number, message="adopted as it runs", contents=contents)
+    return None
+
+
+def _is_recorded(run: Run, component: ComponentStatus) -> bool:
+    """Whether an interrupted attempt has added the revision."""
+    newest = newest_revision(run.revisions, component.helm_release)
+    return newest is not None and newest.promotion_uid == run.promotion.metadata.uid
+
+
+async def _add_revision(run: PlannedRun, component: AdoptedComponent, number: int) -> None:
+    release, promotion = run.release, run.promotion.metadata
+    await edit_metadata(run.deps, run.namespace, tuple(component.lasting), lambda _, live: component.metadata_for(live))
+    revision = NewRevision(
+        helm_release=component.helm_release,
+        revision=number,
+        # After a crash, a pending one would lock the old deployer out.
+        status=HelmStatus.DEPLOYED,  # noqa: TID251  it is written, not looked for
+        labels=helm_labels(
+            release_digest=release.status.digest or "",
+            plan_digest=run.planned.plan.digest,
+            promotion_uid=promotion.uid,
+            version=release.spec.version,
+        ),
+        description=f"Lockflight: adopted as {release.metadata.name} by promotion {promotion.name}",
+        chart=component.chart,
+        values=component.values,
+        objects=component.objects,
+    )
+    await run.deps.tools.begin_revision(run.namespace, revision)
+
+
+async def _fail(run: Run, failure: Failure) -> None:
+    has_revisions = any(each.revision or _is_recorded(run, each) for each in run.status.components)
+    if (execution := run.status.execution) is not None:
+        execution = execution.with_fields(remediation="Hold" if has_revisions else "None", failure=failure.summary)
+        run.status = run.status.with_fields(execution=execution)
+    phase = Phase.ABORTED if failure.aborted else Phase.FAILED
+    await _end(run, phase, f"it is not adopted, and runs as before: {failure.message}")
+
+
+async def _end(run: Run, phase: Phase, message: str) -> None:
+    now, generation = run.deps.clock.now(), run.promotion.metadata.generation
+    await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
+    run.announce(phase, message)
+    await trail.seal_promotion(run.deps, run.promotion)
