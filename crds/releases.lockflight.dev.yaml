@@ -1792,6 +1792,15 @@ spec:
                           maxLength: 64
                           pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
                           type: string
+                        undoing:
+                          description: Merge commits of pull requests into other branches that have brought changes of
+                            the revision's branch, and may not have kept them.
+                          items:
+                            maxLength: 64
+                            pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
+                            type: string
+                          maxItems: 256
+                          type: array
                       required:
                       - since
                       - base

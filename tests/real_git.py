@@ -9,7 +9,7 @@ from functools import cache
 from lockflight.adapters.git_servers.contents import Entry
 from lockflight.adapters.git_servers.http import GitHttp
 from lockflight.adapters.git_servers.pushes import Push, PushLog
-from lockflight.adapters.git_servers.server import Merged, Proposal, Server
+from lockflight.adapters.git_servers.server import Merged, Proposal, Server, fast_forwarded
 from lockflight.ports.git_servers import Author, Commit, Decision, Repository, Review
 from tests.fakes.clock import FakeClock
 
@@ -99,11 +99,12 @@ class RealRepository:
         )
 
     def merge(self, pull, style="merge"):
-        """``merge``, ``squash``, or ``by-hand``, which adds a file."""
+        """``merge``, ``squash``, ``fast-forward``, or ``by-hand``, which adds a file."""
         pull.onto, pull.head = self.branches[pull.base], self.branches[pull.branch]
         tree = self.merged(pull.onto, pull.head)
         parents = [pull.onto] if style == "squash" else [pull.onto, pull.head]
         pull.merge_commit = self.commit(self.edited(tree) if style == "by-hand" else tree, parents, pull.opener)
+        pull.merge_commit = pull.head if style == "fast-forward" else pull.merge_commit
         self.move(pull.base, pull.merge_commit, pull.opener)
         pull.merged_at = self.now
         return pull.merge_commit
@@ -174,6 +175,8 @@ class RealServer(Server):
             base_at=base_at,
             reviews=tuple(pull.reviews),
         )
+        if commit.sha == pull.head:
+            return await self._facts(repository, proposal, commit.sha, fast_forwarded(own, pull.head, pull.onto))
         is_unchanged = await self._has_changes_of(repository, pull.onto, pull.head, pull.onto, commit.sha)
         return await self._facts(
             repository, proposal, commit.sha, Merged((commit.sha,), pull.onto) if is_unchanged else None

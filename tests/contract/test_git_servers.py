@@ -106,6 +106,15 @@ class GitServerContract:
         assert standing_approvals(pull) == {"rita"}
         assert [await server.pull_request(facts, commit) for commit in path[1:]] == [None] * len(pull.commits)
 
+    async def test_where_a_branch_has_been_and_which_commits_keep_its_changes(self, server, repository):
+        side = repository.push("side", "dana")
+        fix, later = repository.change(), repository.push("main", "dana")
+        repository.move("cut", later, "dana")
+        facts = await server.repository(repository.path)
+        assert await server.heads(facts, "main", {side, fix}) == [fix, repository.first]
+        assert await server.heads(facts, "cut", {fix, later}) == [later]
+        assert [await server.keeps_changes(facts, side, fix, each) for each in (later, side)] == [True, False]
+
     async def test_a_merge_by_hand_is_not_what_was_reviewed(self, server, repository):
         pull = await merged(server, repository, repository.change(style="by-hand"))
         assert standing_approvals(pull) == {"rita"}

@@ -1,7 +1,7 @@
 """A Git server in memory. Tests act on a ``FakeRepository`` as people would; each act takes one second."""
 
 import hashlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Literal
@@ -135,6 +135,7 @@ class FakeRepository:
             head_branch=pull.branch,
             merge_commit=added[0],
             commits=tuple(added),
+            onto=tip,
             is_merged_unchanged=style != "by-hand",
             merged_at=self.now,
             opener=pull.opener,
@@ -254,6 +255,16 @@ class FakeGitServer:
     async def is_clean_merge(self, repository: Repository, commit: Commit) -> bool:
         files = self._find(repository.path).files
         return len(commit.parents) == 2 and files(commit.sha) == files(commit.parents[0]) | files(commit.parents[1])
+
+    async def keeps_changes(self, repository: Repository, base: str, head: str, result: str) -> bool:
+        files = self._find(repository.path).files
+        return files(head) - files(base) <= files(result)
+
+    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Sequence[str]:
+        pushes = [
+            each for each in self._find(repository.path).pushes if each.branch == branch and each.after in commits
+        ]
+        return list(dict.fromkeys(sha for each in reversed(pushes) for sha in (each.after, each.before) if sha))
 
     async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:
         found = self._find(repository.path)

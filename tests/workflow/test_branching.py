@@ -27,14 +27,6 @@ async def bank(fake):
     return made
 
 
-@pytest.fixture
-async def real_bank(fake, tmp_path):
-    made = Audited(fake, RealServer(tmp_path))
-    await fake.environment("production", made.production())
-    made.repository.move("develop", made.repository.first, "dana")
-    return made
-
-
 async def with_reviews(bank, **settings):
     entry = bank.entry(branches=["main", "release/*"], reviews=bank.entry()["reviews"] | settings)
     await bank.world.edit("Environment", "production", entry=entry)
@@ -109,24 +101,6 @@ async def test_a_merge_needs_no_approval_only_if_it_carries_whole_pull_requests(
     pushed = repository.push_merge("main", "fix" if is_whole else "part", "dana")
     merge(repository, "develop")
     assert (await verdict(bank)).startswith("Succeeded" if is_whole else f"commit {pushed[:12]} came without a pull")
-
-
-@pytest.mark.parametrize("case", ["ours", "ours of what runs", "outsider", "clean", "conflict with develop"])
-async def test_carrying_an_unclean_merge_of_the_target_needs_an_approval(real_bank, case):
-    repository, other = real_bank.repository, "develop" if case == "conflict with develop" else "main"
-    work = repository.push("work", "dana")
-    repository.push("fix", "sam", line=3)
-    repository.review(pull := repository.open("fix", "sam", other), "rita")
-    fix = repository.merge(pull)
-    if case == "ours of what runs":
-        assert await verdict(real_bank, "0.9.0") == "Succeeded"
-    tree = repository.merged(work, fix) if case == "clean" else f"{work}^{{tree}}"
-    inner = repository.move("work", repository.commit(tree, [work, fix], "dana"), "dana")
-    repository.review(pull := repository.open("work", "dana", "develop"), "rita")
-    repository.merge(pull)
-    merge(repository, "develop", approver="lee" if case == "outsider" else None)
-    refusal = f"somebody who wrote none of its commits, because it carries merge {inner[:12]}"
-    assert (refusal if case.startswith("ours") else "Succeeded") in await verdict(real_bank)
 
 
 @pytest.mark.parametrize("style", ["merge", "fast-forward"])

@@ -175,6 +175,11 @@ class Join(Schema):
     dropped: Annotated[tuple[CommitId, ...], Field(max_length=MAX_DROPPED)] | None = Field(
         None, description=f"The newest {MAX_DROPPED} commits of since that the revision lacks."
     )
+    undoing: Annotated[tuple[CommitId, ...], Field(max_length=MAX_BASES)] | None = Field(
+        None,
+        description="Merge commits of pull requests into other branches that have brought changes of the revision's "
+        "branch, and may not have kept them.",
+    )
 
 
 class SourceReading(Schema):

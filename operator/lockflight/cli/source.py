@@ -12,7 +12,6 @@ from pydantic import ValidationError
 from lockflight.api.git_servers import GitServerEntry
 from lockflight.api.reviews import (
     DEFAULT_REVIEW_BRANCHES,
-    Merge,
     Reviews,
     ReviewState,
     SourceReading,
@@ -25,7 +24,7 @@ from lockflight.cli.commands import Group
 from lockflight.cli.tickets import end_with_summary, login_in, show_finding
 from lockflight.insight.doctor.survey import Finding, Level
 from lockflight.policy.approvals.required import is_among
-from lockflight.policy.source.chain import History, authors_in
+from lockflight.policy.source.chain import Chain, History, authors_in
 from lockflight.policy.source.commits import JudgedCommit, judge_commits
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.git_refs import is_pattern
@@ -178,8 +177,7 @@ async def _try(
 ) -> list[Finding]:
     from lockflight.adapters.clock import SystemClock
     from lockflight.adapters.git_servers import open_server
-    from lockflight.connector.commit_reading import read_open
-    from lockflight.connector.source_reading import read_source
+    from lockflight.connector.source_reading import read_open, read_source
 
     try:
         server = open_server(entry.type, entry.host, secret, SystemClock(), api_url=entry.api_url)
@@ -234,12 +232,13 @@ def _judged(request: SourceRequest, reading: SourceReading, rule: Reviews) -> It
         yield Finding("history", Level.OK, f"{len(chain.added_commits)} commit(s) since {since[:12]}")
     if chain.dropped:
         yield Finding("history", Level.WARNING, f"it drops {', '.join(commit[:12] for commit in chain.dropped)}")
-    yield from _reviews(chain.added, rule, request.branches)
+    yield from _reviews(chain, rule, request.branches)
 
 
-def _reviews(merges: Sequence[Merge], rule: Reviews, branches: Sequence[str]) -> Iterator[Finding]:
+def _reviews(chain: Chain, rule: Reviews, branches: Sequence[str]) -> Iterator[Finding]:
     """One finding for each pull request, and for each commit without one."""
-    judged = judge_commits(merges, rule, branches)
+    merges = chain.added
+    judged = judge_commits(merges, rule, branches, undoing=chain.undoing)
     deciding = {each.through.commits[0]: each for each in judged.values() if each.through is each.merge}
     yield from sorted(map(_verdict, deciding.values()), key=lambda finding: finding.level is Level.OK)
     authors = dict.fromkeys(authors_in(merges))

@@ -2,8 +2,6 @@
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
 
@@ -13,7 +11,6 @@ from lockflight.api.reviews import (
     CodeReview,
     Merge,
     MergedPullRequest,
-    SourceReading,
     SourceRequest,
 )
 from lockflight.policy.source.approval import is_exempt_author
@@ -26,7 +23,6 @@ from lockflight.ports.git_servers import (
     Commit,
     PullRequest,
     ReadsAllCommits,
-    ReadsOpenPullRequests,
     Repository,
     TooLongError,
     UnprocessableError,
@@ -89,8 +85,6 @@ class CommitReader:
         self._branches: dict[str, set[str]] = defaultdict(set)
         """By commit: the branches where reviews count that have it as a first parent."""
         self._in_fast_forward: set[str] = set()
-        self._targets: set[str | None] = set()
-        """The branches that the merges so far have entered; None for a merge without a pull request."""
         self._updates: set[str] = set()
         self._pushers: dict[str, str] = {}
         self._unread_branch: str | None = None
@@ -131,8 +125,7 @@ class CommitReader:
             return merge
         if merge.pull_request is not None:
             return merge if not is_asked or matches_branch(merge.pull_request.branch, self._request.branches) else None
-        is_unchecked = self._unread_branch or (self._is_carried_merge(self._commits[sha]) and not merge.clean)
-        return None if is_asked or is_unchecked or merge.problem or merge.branches or merge.pusher else merge
+        return None if is_asked or self._unread_branch or merge.problem or merge.branches or merge.pusher else merge
 
     async def _follow_branch(self, branch: str, since: str) -> None:
         async def commits_of_branch() -> tuple[str | None, Mapping[str, Commit]]:
@@ -155,8 +148,6 @@ class CommitReader:
     def _follow_parents(self, merge: Merge, commit: Commit) -> None:
         """Note which of the older commits have to be asked about."""
         pull = merge.pull_request
-        if pull is not None or commit.parents[1:]:
-            self._targets.add(pull.branch if pull else None)
         if pull is None:
             self._to_ask.update(commit.parents[:1] if merge.problem else commit.parents)
             return
@@ -167,10 +158,6 @@ class CommitReader:
             line = first_parent_line(commit.sha, partial(_parents, self._commits))[0]
             self._in_fast_forward.update(line[: line.index(merge.onto)] if merge.onto in line else line)
 
-    def _is_carried_merge(self, commit: Commit) -> bool:
-        """Whether a merge inside a pull request may have gone on to a second branch. Only then must it be clean."""
-        return bool(commit.parents[1:]) and len(self._targets) > 1
-
     async def _brought(self, commit: Commit) -> Merge:
         """A commit that came in with a pull request."""
         try:
@@ -178,11 +165,7 @@ class CommitReader:
                 await self._questions.ask(partial(self._recall, self._commits[sha]))
         except LastingError as error:
             return self._unasked(commit).with_fields(problem=str(error)[:_MAX_PROBLEM])
-        merge = self._unasked(commit).with_fields(problem=self._unread_branch)
-        if self._is_carried_merge(commit) and not merge.clean:
-            with suppress(LastingError):
-                return merge.with_fields(clean=await self._questions.ask(partial(self._is_clean, commit)) or None)
-        return merge
+        return self._unasked(commit).with_fields(problem=self._unread_branch)
 
     async def _recall(self, commit: Commit) -> None:
         """A stored pull request does not tell who has pushed which of its commits."""
@@ -258,25 +241,6 @@ class CommitReader:
 
     async def _is_clean(self, commit: Commit) -> bool:
         return bool(commit.parents[1:]) and await self._server.is_clean_merge(self._repository, commit)
-
-
-async def read_open(
-    server: ReadsOpenPullRequests, repository: Repository, request: SourceRequest, number: int
-) -> list[Merge]:
-    """What a reading would get if the open pull request were merged now, each before its parents. Raises PortError."""
-    pull = await server.open_pull_request(repository, number)
-    tip = await server.branch(repository, pull.base_branch)
-    if tip is None:
-        msg = f"{repository.path} has no branch {pull.base_branch}"
-        raise GoneError(msg)
-    commits = {
-        NOT_MERGED: Commit(sha=NOT_MERGED, parents=(tip, pull.head)),
-        **await server.between(repository, tip, pull.head),
-    }
-    questions = Questions(server, repository, request.with_fields(revision=NOT_MERGED), gives_up=False)
-    history = History(SourceReading(repository=request.repository, revision=NOT_MERGED))
-    merged = replace(pull, merge_commit=NOT_MERGED, commits=(NOT_MERGED,), is_clean_merge=True)
-    return [each async for each in CommitReader(questions, commits, history, merged).merges(tip, [pull.base_branch])]
 
 
 def _parents(commits: Mapping[str, Commit], sha: str) -> Sequence[str] | None:

@@ -1,6 +1,7 @@
 """Reads the source of one release on its Git server. It stores facts, and leaves judging them to the gates."""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final, TypeVar
 
@@ -21,11 +22,19 @@ from lockflight.api.reviews import (
     tag_ref,
 )
 from lockflight.connector.branching import branches_of, is_branching
-from lockflight.connector.commit_reading import CommitReader, Questions, names_of
-from lockflight.policy.source.chain import History, missing_authors, of_same_repository
+from lockflight.connector.commit_reading import NOT_MERGED, CommitReader, Questions, names_of
+from lockflight.connector.undoing import find_undoing
+from lockflight.policy.source.chain import Chain, History, missing_authors, of_same_repository
 from lockflight.policy.source.graph import first_parent_line, walk
 from lockflight.ports.errors import GoneError, PortError, RefusedError
-from lockflight.ports.git_servers import Commit, GitServer, ReadsAllCommits, TooLongError
+from lockflight.ports.git_servers import (
+    Commit,
+    GitServer,
+    ReadsAllCommits,
+    ReadsOpenPullRequests,
+    Repository,
+    TooLongError,
+)
 
 MAX_NEW_COMMITS: Final = 5000
 """That one release adds to the readings of its application."""
@@ -77,6 +86,27 @@ async def read_source(
     return reader.reading.with_fields(problem=None)
 
 
+async def read_open(
+    server: ReadsOpenPullRequests, repository: Repository, request: SourceRequest, number: int
+) -> Chain:
+    """What a reading would get if the open pull request were merged now. Raises PortError."""
+    pull = await server.open_pull_request(repository, number)
+    tip = await server.branch(repository, pull.base_branch)
+    if tip is None:
+        msg = f"{repository.path} has no branch {pull.base_branch}"
+        raise GoneError(msg)
+    commits = {
+        NOT_MERGED: Commit(sha=NOT_MERGED, parents=(tip, pull.head)),
+        **await server.between(repository, tip, pull.head),
+    }
+    questions = Questions(server, repository, request.with_fields(revision=NOT_MERGED), gives_up=False)
+    history = History(SourceReading(repository=request.repository, revision=NOT_MERGED))
+    merged = replace(pull, merge_commit=NOT_MERGED, commits=(NOT_MERGED,), is_clean_merge=True)
+    merges = [each async for each in CommitReader(questions, commits, history, merged).merges(tip, [pull.base_branch])]
+    undoing = await find_undoing(questions, merges, commits, [pull.base_branch], continues_branch=True)
+    return Chain(NOT_MERGED, tip, tip, added=tuple(merges), undoing=undoing)
+
+
 class _Reader:
     def __init__(
         self, questions: Questions, reading: SourceReading, others: Sequence[SourceReading], save: Save | None
@@ -117,11 +147,22 @@ class _Reader:
             # A gap is stored for good, so only the server can say that there are too many commits.
             commits, join = await self._questions.ask(partial(self._compare, since), may_give_up=False)
             await self._read(commits, join)
-            merges = History(self._with(join), self._others).added_to(since) or ()
+            merges = History(self.reading.with_fields(joins=(join,)), self._others).added_to(since) or ()
+            join = join.with_fields(undoing=await self._undoing(since, merges, commits) or None)
         except TooLongError:
             join = Join(since=since, base=self.reading.revision, gap=join.gap or "TooLong", bases=())
             merges = self._merges_in_hand(commits)
         await self._update(joins=self._with(join).joins, authors=self._with_authors(merges))
+
+    async def _undoing(self, since: str, merges: Sequence[Merge], commits: Mapping[str, Commit]) -> tuple[str, ...]:
+        branches = branches_of(self.reading)
+        earlier = {branch for each in self._others if each.revision == since for branch in branches_of(each)}
+        continues_branch = not earlier.isdisjoint(branches)
+        found = await find_undoing(self._questions, merges, commits, branches, continues_branch=continues_branch)
+        if len(found) > MAX_BASES:
+            msg = f"more than {MAX_BASES} pull requests that may undo changes"
+            raise TooLongError(msg)
+        return found
 
     def _with(self, join: Join) -> SourceReading:
         """The reading has the join already if only a deleted release had some of its commits."""

@@ -1,6 +1,6 @@
 """A Git server, such as GitHub, GitLab, or Gitea. It returns facts and judges nothing."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -131,6 +131,8 @@ class PullRequest:
     """Merge commits with which reviewers have updated the branch, and changed nothing."""
     earlier_pushers: Mapping[str, str] = field(default_factory=dict, hash=False)
     """By commit: who pushed it to another branch before this one had it."""
+    onto: str | None = None
+    """The commit before ``commits``."""
 
 
 class GitServer(Protocol):
@@ -190,6 +192,14 @@ class ReadsAllCommits(GitServer, Protocol):
 
     async def is_clean_merge(self, repository: Repository, commit: Commit) -> bool:
         """Whether the commit has the changes of its two parents, and none of its own. False if that is not certain."""
+        ...
+
+    async def keeps_changes(self, repository: Repository, base: str, head: str, result: str) -> bool:
+        """Whether ``result`` has all that ``git diff BASE...HEAD`` shows. False if that is not certain."""
+        ...
+
+    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Sequence[str]:
+        """Those of ``commits`` at which the branch has been, and its head before them, as far as the log tells."""
         ...
 
     async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:

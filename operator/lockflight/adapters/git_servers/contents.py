@@ -1,6 +1,7 @@
 """Compares the files of commits by their hashes, folder by folder. Only what differs is read."""
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from difflib import SequenceMatcher
 from itertools import pairwise
@@ -60,6 +61,13 @@ class Contents:
         commits = (base, ours, theirs, result)
         return await self._is_merged_folder(commits, "", [Entry(FOLDER, each) for each in commits])
 
+    async def keeps(self, base: str, changed: str, result: str) -> bool:
+        """Whether ``result`` has the changes from ``base`` to ``changed``, whatever else it has."""
+        commits = (base, changed, result)
+        return changed in (base, result) or await self._keeps_folder(
+            commits, "", [Entry(FOLDER, each) for each in commits]
+        )
+
     async def changed_files(self, old: str, new: str, limit: int) -> tuple[str, ...]:
         """The paths that differ, if they are no more than ``limit``."""
         paths = []
@@ -79,6 +87,27 @@ class Contents:
                 raise NotComparableError
             elif old != new:
                 yield path
+
+    async def _keeps_folder(self, commits: Sequence[str], folder: str, entries: _Entries) -> bool:
+        for path, children in await self._children(commits, folder, entries):
+            base, changed, result = children
+            if changed in (base, result):
+                continue
+            if _are_folders(children):
+                is_kept = await self._keeps_folder(commits, path, children)
+            else:
+                is_kept = await self._keeps_file(base, changed, result)
+            if not is_kept:
+                return False
+        return True
+
+    async def _keeps_file(self, base: Entry | None, changed: Entry | None, result: Entry | None) -> bool:
+        versions = (base, changed, result)
+        if changed is None or result is None or any(each and each.mode not in _PLAIN_FILES for each in versions):
+            return False
+        if base and changed.mode not in (base.mode, result.mode):
+            return False
+        return await asyncio.to_thread(keeps_lines, *[await self._file(each.id) if each else b"" for each in versions])
 
     async def _is_merged_folder(self, commits: Sequence[str], folder: str, entries: _Entries) -> bool:
         for path, children in await self._children(commits, folder, entries):
@@ -137,6 +166,26 @@ def merge_lines(base: bytes, ours: bytes, theirs: bytes) -> bytes | None:
     for edit in reversed(edits):
         lines[edit.start : edit.end] = edit.lines
     return b"".join(lines)
+
+
+def keeps_lines(base: bytes, changed: bytes, result: bytes) -> bool:
+    """Whether ``result`` has every line that ``changed`` adds to ``base``, and has got back none that it removes."""
+    old, new, last = (each.splitlines(keepends=True) for each in (base, changed, result))
+    (removed, added), (removed_later, added_later) = _differing(old, new), _differing(new, last)
+    removed_in_all, added_in_all = _differing(old, last)
+    gone, restored = Counter(old[index] for index in removed), {last[index] for index in added_later - added_in_all}
+    # A move that is undone can look like the move of other lines.
+    stay_gone = restored.isdisjoint(gone) and gone <= Counter(old[index] for index in removed_in_all)
+    return stay_gone and added.isdisjoint(removed_later)
+
+
+def _differing(old: Sequence[bytes], new: Sequence[bytes]) -> tuple[set[int], set[int]]:
+    """The positions of the lines that only the one has, and those that only the other has."""
+    removed, added = set(range(len(old))), set(range(len(new)))
+    for start, first, size in SequenceMatcher(None, old, new).get_matching_blocks():
+        removed.difference_update(range(start, start + size))
+        added.difference_update(range(first, first + size))
+    return removed, added
 
 
 def _edits(old: Sequence[bytes], new: Sequence[bytes]) -> list[_Edit]:

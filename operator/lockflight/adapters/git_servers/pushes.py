@@ -1,7 +1,7 @@
 """Who moved a branch, and when, from the server's own log. In commits, authors choose names and dates."""
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Container, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
@@ -70,6 +70,17 @@ class PushLog:
                 if push.branch == branch and push.at <= time and push.after:
                     return push.after
         return None
+
+    async def heads(self, branch: str, commits: Container[str]) -> list[str]:
+        """Those of ``commits`` at which the branch has been since it was created, and its head before them."""
+        found: list[str] = []
+        async for page in self.pages():
+            for push in (each for each in page if each.branch == branch):
+                if push.after and (found or push.after in commits):
+                    found.append(push.after)
+                if push.before is None or (found and found[-1] not in commits):
+                    return found
+        return found
 
     async def first_pushes(self, commits: Collection[Commit]) -> dict[str, Push]:
         """By commit, the oldest push to any branch that ended in it."""

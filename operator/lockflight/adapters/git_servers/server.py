@@ -2,7 +2,7 @@
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -185,6 +185,20 @@ class Server(ABC):
             ours, theirs = commit.parents
             return await self._has_changes_of(repository, ours, theirs, ours, commit.sha)
 
+    async def keeps_changes(self, repository: Repository, base: str, head: str, result: str) -> bool:
+        """See GitServer."""
+        contents, bases = self._contents(repository), await self.merge_bases(repository, base, head)
+        with self._http.parsing():
+            try:
+                return bool(bases) and all([await contents.keeps(each, head, result) for each in bases])
+            except (NotComparableError, TooLargeError):
+                return False
+
+    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Sequence[str]:
+        """See GitServer."""
+        with self._http.parsing():
+            return await self._log(repository).heads(branch, commits)
+
     async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:
         """See GitServer."""
         with self._http.parsing():
@@ -276,6 +290,7 @@ class Server(ABC):
             head_branch=proposal.head_branch,
             merge_commit=merge_commit,
             commits=merged.commits if merged else (merge_commit,),
+            onto=merged.onto if merged else None,
             is_merged_unchanged=merged is not None,
             merged_at=proposal.until,
             opener=proposal.opener,

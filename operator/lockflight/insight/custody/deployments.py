@@ -234,9 +234,11 @@ class _Follower:
             *(history.merge_of(commit, readings) for commit in longest.commits),
             *(history.merge_of(commit, ()) for walk in walks for commit in walk.left_behind),
         )
+        joins = (history.join_of(revision, since) for since in (*targets, *(each.since for each in ranges)) if since)
+        undoing = [commit for join in joins if join for commit in join.undoing or ()]
         return replace(
             deployment,
-            commits=tuple(self._judged(start, history.merges_of(longest.commits, readings), ranges)),
+            commits=tuple(self._judged(start, history.merges_of(longest.commits, readings), ranges, undoing)),
             base=longest.base,
             gap=next((walk.gap for walk in walks if walk.gap), ""),
             dropped=dropped,
@@ -275,7 +277,7 @@ class _Follower:
         return _Walk(commits, base, gap, dropped=left_behind or (ran,), left_behind=left_behind)
 
     def _judged(
-        self, start: RecordedChange, merges: Sequence[Merge], ranges: Sequence[ReviewedRange]
+        self, start: RecordedChange, merges: Sequence[Merge], ranges: Sequence[ReviewedRange], undoing: Sequence[str]
     ) -> Iterator[Commit]:
         """By the rule of that time, or else by the default. What the gates did not accept never becomes Reviewed."""
         sealed_rule = dict(start.record.spec.facts.get("reviewRule") or {})
@@ -284,7 +286,7 @@ class _Follower:
         ]
         rule, persons = Reviews.model_validate(sealed_rule, extra="ignore"), self._trail.persons_at(start.at)
         objections = {commit: each for judged in ranges for each in judged.exceptions for commit in each.commits}
-        for commit, each in judge_commits(merges, rule, branches, persons).items():
+        for commit, each in judge_commits(merges, rule, branches, persons, undoing).items():
             merge, verdict = each.merge, each.verdict
             following = merge.commits[merge.commits.index(commit) + 1 :][:1]
             if each.through is not merge:

@@ -13,7 +13,9 @@ from lockflight.api.reviews import (
     MergedPullRequest,
     SourceReading,
     SourceRequest,
+    branch_ref,
 )
+from lockflight.policy.source.ancestry import merged_head
 from lockflight.policy.source.graph import Node, merges_of, nodes_in, walk
 
 _MAX_WITH_COMMIT_AUTHORS: Final = MAX_SOURCE_AUTHORS * 3 // 4
@@ -37,6 +39,8 @@ class Chain:
     """Those of all commits, each before its parents."""
     dropped: tuple[str, ...] = field(default=(), kw_only=True)
     """Commits of ``since`` that the revision lacks."""
+    undoing: tuple[str, ...] = field(default=(), kw_only=True)
+    """See Join."""
 
     @property
     def commits(self) -> tuple[str, ...]:
@@ -86,7 +90,10 @@ class History:
         if join is None:
             return Chain(reading.revision, since, since, line, None, joined, added=merges)
         gap = GapCause(join.gap) if join.gap else None
-        return Chain(reading.revision, since, join.base, line, gap, joined, added=merges, dropped=join.dropped or ())
+        dropped, undoing = join.dropped or (), join.undoing or ()
+        return Chain(
+            reading.revision, since, join.base, line, gap, joined, added=merges, dropped=dropped, undoing=undoing
+        )
 
     def merges_after(self, base: str) -> tuple[Merge, ...] | None:
         """Those of ``added_to`` that are first parents of the release."""
@@ -147,6 +154,10 @@ class History:
     def _needs_no_join(self, commits: Sequence[str], known: _Commits) -> bool:
         """For commits whose paths all end at one. Other releases may not have asked where merged ones entered."""
         nodes = [known.nodes[commit] for commit in commits]
+        pulls = (node.merge.pull_request for node in nodes if merged_head(node.merge))
+        if any(pull and branch_ref(pull.branch) not in self._reading.refs for pull in pulls):
+            # Only a join says whether they undo something.
+            return False
         has_merges = any(node.parents[1:] or node.merge.onto for node in nodes)
         return all(node.parents for node in nodes) and (not has_merges or all(map(self.has_read, commits)))
 

@@ -1,19 +1,18 @@
 """Which of the commits that a release adds were reviewed, and through which pull request. See ADR 0296."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from lockflight.api.reviews import Merge, Reviews, ReviewState
+from lockflight.policy.source.ancestry import Ancestry, merged_head
 from lockflight.policy.source.approval import MergeVerdict, judge_merge
 from lockflight.policy.source.chain import authors_in
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
-_NEEDS_OUTSIDER: Final = (
-    " and needs the approval of somebody who wrote none of its commits, because it carries merge {}, which may undo"
-    " changes of the target branch"
-)
+_MAY_UNDO: Final = "may undo changes of the release's branch, which {} has taken to another branch and altered unseen"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,25 +27,27 @@ class JudgedCommit:
 
 
 def judge_commits(
-    merges: Sequence[Merge], rule: Reviews, branches: Collection[str], persons: Persons = BUILT_IN
+    merges: Sequence[Merge],
+    rule: Reviews,
+    branches: Collection[str],
+    persons: Persons = BUILT_IN,
+    undoing: Collection[str] = (),
 ) -> dict[str, JudgedCommit]:
-    """By commit, in the order of ``merges``, in which each precedes its parents. Reviews count in ``branches``."""
-    graph, judged = _Graph(merges), dict[str, JudgedCommit]()
+    """By commit, in the order of ``merges``, in which each precedes its parents. Reviews count in ``branches``.
+
+    ``undoing`` is that of their Join.
+    """
+    graph, judged = Ancestry(merges), dict[str, JudgedCommit]()
     due: dict[str, list[str]] = defaultdict(list)
     """By commit: the merges and pushes with which it has entered a named branch, or that of the release."""
-    line, undoing = _own_line(merges), set[str]()
+    line, judge = graph.line, partial(judge_merge, rule=rule, branches=branches, persons=persons)
     for merge in reversed(merges):
         brought = graph.brought_by(merge)
         unreviewed = [commit for commit in brought if judged[commit].verdict.state is ReviewState.UNREVIEWED]
         # A pull request does not make up for a review that was due in a branch that it carries along.
         own = [commit for commit in unreviewed if not any(each in brought for each in due[commit])]
         own = own if merge.pull_request or merge.problem else []
-        unseen = next((commit for commit in brought if _may_undo(judged[commit], merge, graph)), None)
-        reviewed = merge if unseen else _as_reviewed(merge, [judged[commit].merge for commit in own])
-        verdict = judge_merge(reviewed, rule, branches, persons)
-        if unseen and verdict.state is ReviewState.UNREVIEWED:
-            undoing.update(merge.commits)
-            verdict = replace(verdict, problem=verdict.problem + _NEEDS_OUTSIDER.format(unseen[:12]))
+        verdict = judge(_as_reviewed(merge, [judged[commit].merge for commit in own]))
         judged |= {commit: JudgedCommit(merge=merge, through=merge, verdict=verdict) for commit in merge.commits}
         for commit in own:
             # The first pull request that failed to review a commit is the one to look at.
@@ -58,34 +59,41 @@ def judge_commits(
     deciding = {id(each.through) for each in judged.values() if each.through is not each.merge}
     for commit, each in judged.items():
         only_carries = each.merge.clean and each.through is each.merge and id(each.merge) not in deciding
-        is_excusable = each.verdict.state is not ReviewState.REVIEWED and commit not in undoing
+        is_excusable = each.verdict.state is not ReviewState.REVIEWED
         if only_carries and is_excusable and not _splits_a_pull_request(graph.brought_by(each.merge), judged):
             judged[commit] = replace(each, verdict=MergeVerdict(ReviewState.REVIEWED))
+    judged |= dict(_unseen_losses(undoing, judged, graph, judge))
     return {commit: judged[commit] for merge in merges for commit in merge.commits}
 
 
-def _own_line(merges: Sequence[Merge]) -> set[str]:
-    """The commits at which the branch of the release has been, as far as its first parents tell."""
-    line: set[str] = set()
-    following = merges[0].commits[0] if merges else None
-    for merge in merges:
-        if following is not None and following in merge.commits:
-            line.update(merge.commits[merge.commits.index(following) :])
-            following = merge.onto or next(iter(merge.parents or ()), None)
-    return line
-
-
-def _may_undo(carried: JudgedCommit, carrier: Merge, graph: "_Graph") -> bool:
-    """Whether it is an unclean merge of commits of the carrier's target branch that its own pull request has brought.
-
-    Its reviewers saw no trace of what it leaves out of those. They did see what it does to their own base branch.
-    """
-    merge, pull = carried.merge, carried.merge.pull_request
-    is_by_server = pull is not None and pull.head not in merge.commits
-    is_unclean = bool((merge.parents or ())[1:]) and not merge.clean and not is_by_server
-    if not is_unclean or carried.verdict.state is ReviewState.UNREVIEWED:
-        return False
-    return graph.has_commits_of_target(merge, carried.through, carrier)
+def _unseen_losses(
+    undoing: Collection[str],
+    judged: Mapping[str, JudgedCommit],
+    graph: Ancestry,
+    judge: Callable[[Merge], MergeVerdict],
+) -> Iterator[tuple[str, JudgedCommit]]:
+    """The commits with which the release's branch has lost changes. Only a pull request into it shows such a loss."""
+    for merge in (judged[commit].merge for commit in undoing if commit in judged):
+        head = merged_head(merge)
+        own = [each.merge for each in judged.values() if each.through is merge and each.merge is not merge]
+        carrier = graph.carrier_of(head) if head else None
+        # One that only carries other pull requests hides nothing.
+        if merge.pull_request is None or carrier is None or not (own or head in merge.commits):
+            continue
+        pull = carrier.pull_request
+        problem = _MAY_UNDO.format("it" if carrier is merge else f"pull request {merge.pull_request.number}")
+        if pull is not None and carrier.commits[0] not in undoing:
+            # Whoever has only merged other work into the carried branch can approve.
+            authors = tuple(authors_in([_as_reviewed(merge, own)]))
+            shown = pull.with_fields(authors=authors, co_authors=None, pushers=pull.pushers and (pull.opener,))
+            verdict = judge(carrier.with_fields(pull_request=shown))
+            if verdict.state is ReviewState.REVIEWED:
+                continue
+            problem += f", and {verdict.problem}"
+        for commit in carrier.commits:
+            if judged[commit].verdict.state is not ReviewState.UNREVIEWED:
+                verdict = MergeVerdict(ReviewState.UNREVIEWED, problem=problem)
+                yield commit, JudgedCommit(merge=carrier, through=carrier, verdict=verdict)
 
 
 def _splits_a_pull_request(brought: Collection[str], judged: Mapping[str, JudgedCommit]) -> bool:
@@ -123,45 +131,3 @@ def _as_reviewed(merge: Merge, own: Sequence[Merge]) -> Merge:
 def _names(merges: Sequence[Merge]) -> Iterator[str]:
     for merge in merges:
         yield from authors_in([merge]) if merge.pull_request else merge.authors
-
-
-class _Graph:
-    """Each set of commits is a number with one bit for each commit."""
-
-    def __init__(self, merges: Sequence[Merge]) -> None:
-        self._commits: list[str] = []
-        self._ancestors: dict[str, int] = {}
-        listed = {commit for merge in merges for commit in merge.commits}
-        for end in dict.fromkeys(parent for merge in merges for parent in merge.parents or () if parent not in listed):
-            self._ancestors[end] = 1 << len(self._commits)
-            self._commits.append(end)
-        self._ends = (1 << len(self._commits)) - 1
-        """The parents at which the commits end. It is not known how they relate, or which branches have them."""
-        for merge in reversed(merges):
-            parents: Sequence[str] = merge.parents or ()
-            for commit in reversed(merge.commits):
-                self._ancestors[commit] = self._reach(parents) | 1 << len(self._commits)
-                self._commits.append(commit)
-                parents = (commit,)
-
-    def brought_by(self, merge: Merge) -> Mapping[str, None]:
-        """The commits that its branch lacked before, without its own."""
-        bits = self._reach(merge.parents or ()) & ~self._before(merge) & ~self._ends
-        brought: dict[str, None] = {}
-        while bits:
-            brought[self._commits[index := bits.bit_length() - 1]] = None
-            bits ^= 1 << index
-        return brought
-
-    def has_commits_of_target(self, merge: Merge, through: Merge, carrier: Merge) -> bool:
-        """Whether it may have commits that the branch of ``carrier`` had before, and that of ``through`` lacked."""
-        return bool(self._reach(merge.parents or ()) & ~self._before(through) & (self._before(carrier) | self._ends))
-
-    def _before(self, merge: Merge) -> int:
-        return self._reach([merge.onto] if merge.onto else (merge.parents or ())[:1])
-
-    def _reach(self, commits: Sequence[str]) -> int:
-        bits = 0
-        for commit in commits:
-            bits |= self._ancestors.get(commit, 0)
-        return bits

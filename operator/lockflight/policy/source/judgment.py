@@ -19,9 +19,10 @@ from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.source.chain import Chain, History
 from lockflight.policy.source.commits import JudgedCommit, judge_commits
 from lockflight.policy.source.origin import Releases, Start, claimed_commit, running_commits, source_of, starts_in
-from lockflight.policy.source.rules import review_branches
+from lockflight.policy.source.rules import development_branches, review_branches
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.git_links import repository_name
+from lockflight.policy.terms.git_refs import matches_branch
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 
 
@@ -99,10 +100,18 @@ class _Judge:
                     chain.readings,
                 )
 
+    def _is_development_build(self, entry: Entry) -> bool:
+        """It is no loss if develop takes over what was corrected on the way to main."""
+        source = source_of(self.release, self.releases)
+        is_from_develop = source is not None and matches_branch(source.branch, development_branches(entry))
+        return is_from_develop and self.effective.spec.tier is not Tier.PRODUCTION
+
     def _findings(self, history: History, chain: Chain, rule: Reviews, entry: Entry) -> dict[str, Any]:
         # A reading with only first parents keeps its verdict.
         has_all_parents = all(merge.parents is not None for merge in chain.added)
-        judged = judge_commits(chain.added, rule, review_branches(entry, with_default=has_all_parents), self.persons)
+        branches = review_branches(entry, with_default=has_all_parents)
+        undoing = () if self._is_development_build(entry) else chain.undoing
+        judged = judge_commits(chain.added, rule, branches, self.persons, undoing)
         waived_by = {commit: each.by for each in self.waivers for commit in _covered_by(each, history, judged)}
         exceptions: dict[ReviewException, list[str]] = {}
         for commit, each in judged.items():

@@ -13,6 +13,11 @@ def allows_repository(entry: Entry | None, address: str | None) -> bool:
 
 def review_branches(entry: Entry, *, with_default: bool = True) -> tuple[str, ...]:
     """The names and patterns of the branches where reviews count."""
+    return tuple(dict.fromkeys((*listed_branches(entry), *development_branches(entry, with_default=with_default))))
+
+
+def development_branches(entry: Entry, *, with_default: bool = True) -> tuple[str, ...]:
+    """``entry.reviews.branches``."""
     further = entry.reviews.branches if entry.reviews else ()
     default = DEFAULT_REVIEW_BRANCHES if with_default else ()
-    return tuple(dict.fromkeys((*listed_branches(entry), *(default if further is None else further))))
+    return default if further is None else further

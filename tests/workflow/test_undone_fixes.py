@@ -1,0 +1,159 @@
+"""A pull request into develop brings a fix of main and undoes it, so that its reviewers see neither. With real git."""
+
+import re
+
+import pytest
+
+from lockflight.adapters.git_servers.contents import keeps_lines
+from tests.real_git import RealServer
+from tests.workflow.custody import Audited
+from tests.workflow.test_branching import merge, verdict
+from tests.workflow.world import INTEGRATION
+
+REFUSAL = "may undo changes of the release's branch"
+
+
+@pytest.fixture
+async def bank(fake, tmp_path):
+    made = Audited(fake, RealServer(tmp_path))
+    await fake.environment("production", made.production())
+    made.repository.move("develop", made.repository.first, "dana")
+    return made
+
+
+def pull(repository, branch, by, base):
+    repository.review(opened := repository.open(branch, by, base), "rita")
+    return repository.merge(opened)
+
+
+def fix(repository, base="main"):
+    repository.push("fix", "sam", line=3)
+    return pull(repository, "fix", "sam", base)
+
+
+def work(repository, way, source="main"):
+    """dana takes the fix into her branch, and rita approves that for develop."""
+    own = repository.push("work", "dana", start=source if way == "branch and revert" else "develop")
+    if way == "ours":
+        repository.move(
+            "work", repository.commit(f"{own}^{{tree}}", [own, repository.branches[source]], "dana"), "dana"
+        )
+    elif way != "branch and revert":
+        repository.push_merge("work", source, "dana")
+    if way != "ours":
+        repository.push("work", "dana", line=3 if "revert" in way else 4, text="line" if "revert" in way else "new")
+    return pull(repository, "work", "dana", "develop")
+
+
+def to_main(repository, way):
+    if way == "fast-forward":
+        return repository.move("main", repository.branches["develop"], "dana")
+    return merge(repository, "develop") if way == "pull request" else repository.push_merge("main", way, "dana")
+
+
+@pytest.mark.parametrize(
+    ("way", "source", "carried", "has_run"),
+    [
+        ("ours", "main", "pull request", False),
+        ("ours", "main", "pull request", True),
+        ("ours", "main", "fast-forward", True),
+        ("merge and revert", "main", "pull request", True),
+        ("merge and revert", "fix", "develop", False),
+        ("branch and revert", "main", "fast-forward", False),
+    ],
+)
+async def test_gate_and_audit_name_the_commit_with_which_main_loses_the_fix(bank, way, source, carried, has_run):
+    repository = bank.repository
+    fixed = fix(repository)
+    assert not has_run or await verdict(bank, "0.9.0") == "Succeeded"
+    work(repository, way, source)
+    losing = to_main(repository, carried)
+    assert "changed 3\n" not in repository.git("show", f"{losing}:src/settings")
+    message = await verdict(bank)
+    assert REFUSAL in message
+    named = re.search(r"--commits (\S+)", message)[1].split(",")
+    await bank.waive("payments-1.0.0", fixed if has_run else repository.first, commits=named)
+    await bank.settle()
+    commits = (await bank.report())["deployments"][-1]["commits"]
+    assert {each["id"]: each["review"] for each in commits if each["review"] != "Reviewed"} == {losing: "Waived"}
+
+
+async def test_a_merge_of_the_feature_branch_itself_hides_nothing(bank):
+    fix(repository := bank.repository)
+    work(repository, "merge and revert")
+    losing = to_main(repository, "work")
+    merge(repository, "develop", approver="lee")
+    assert (await verdict(bank)).startswith(f"commit {losing[:12]} {REFUSAL}")
+
+
+@pytest.mark.parametrize("text", ["line", "changed"])
+async def test_a_pull_request_that_is_merged_as_a_fast_forward_hides_nothing(bank, text):
+    repository = bank.repository
+    repository.push("fix", "sam", line=3)
+    merge(repository, "fix", "sam", "rita", "squash")
+    assert await verdict(bank, "0.9.0") == "Succeeded"
+    repository.push("work", "dana", line=3, text=text)
+    repository.review(opened := repository.open("work", "dana", "develop"), "rita")
+    repository.merge(opened, "fast-forward")
+    to_main(repository, "fast-forward")
+    assert (REFUSAL if text == "line" else "Succeeded") in await verdict(bank)
+
+
+@pytest.mark.parametrize("approver", ["sam", "dana"])
+async def test_a_colleague_can_approve_the_merge_that_shows_the_loss(bank, approver):
+    repository = bank.repository
+    repository.push("other", "sam")
+    pull(repository, "other", "sam", "develop")
+    fix(repository)
+    work(repository, "ours")
+    merge(repository, "develop", "rita", approver)
+    assert ("Succeeded" if approver == "sam" else "dana is an author") in await verdict(bank)
+
+
+@pytest.mark.parametrize("carried", ["pull request", "fast-forward"])
+@pytest.mark.parametrize("case", ["edit of the next line", "visible revert", "restored"])
+async def test_what_loses_nothing_unseen_needs_no_approval(bank, case, carried):
+    fix(repository := bank.repository)
+    if case == "visible revert":
+        repository.push_merge("develop", "main", "sam")
+    work(repository, case if case == "edit of the next line" else "merge and revert")
+    if case == "restored":
+        repository.push("again", "sam", start="develop", line=3)
+        pull(repository, "again", "sam", "develop")
+    to_main(repository, carried)
+    assert await verdict(bank) == "Succeeded"
+
+
+async def test_an_old_branch_may_resolve_a_conflict_with_develop(bank):
+    repository = bank.repository
+    repository.push("work", "dana")
+    fix(repository, "develop")
+    merge(repository, "develop")
+    assert await verdict(bank, "0.9.0") == "Succeeded"
+    work(repository, "ours", "develop")
+    merge(repository, "develop")
+    assert await verdict(bank) == "Succeeded"
+
+
+async def test_a_release_branch_may_correct_a_feature_and_go_back_to_develop(bank):
+    await bank.world.environment("integration", INTEGRATION | {"entry": bank.entry(branches=["develop", "main"])})
+    fix(repository := bank.repository, "develop")
+    repository.push("next", "dana", start="develop", line=3, text="corrected")
+    pull(repository, "next", "dana", "main")
+    build = await bank.release(
+        "1.0.0-dev.1", repository.push_merge("develop", "main", "sam"), source={"branch": "develop"}
+    )
+    promotion = await bank.world.promote(build, "integration")
+    merge(repository, "develop")
+    assert (await verdict(bank)).endswith("all reviewed")
+    assert await bank.world.phase(promotion) == "Succeeded"
+
+
+@pytest.mark.parametrize(
+    ("changed", "kept", "lost"),
+    [("aXbc", "aXYbZ", "aYbc"), ("ac", "aYc", "abcY"), ("aXc", "YXY", "aXbc"), ("bac", "bacY", "abcY")],
+    ids=["added", "removed", "replaced", "moved"],
+)
+def test_a_change_is_kept_whatever_happens_around_it(changed, kept, lost):
+    base, changed, kept, lost = ("\n".join([*each, ""]).encode() for each in ("abc", changed, kept, lost))
+    assert (keeps_lines(base, changed, kept), keeps_lines(base, changed, lost)) == (True, False)
