@@ -1,7 +1,6 @@
 """Reviews with develop and main, release branches, and bots; waivers; and a server that cannot answer."""
 
 import re
-from types import SimpleNamespace
 
 import pytest
 
@@ -12,8 +11,8 @@ from lockflight.connector.sources import PATIENCE
 from lockflight.policy.source.approval import is_exempt_author
 from lockflight.policy.source.chain import History
 from lockflight.policy.source.commits import judge_commits
-from lockflight.ports.errors import RefusedError, UnreachableError
-from lockflight.ports.git_servers import GitServer, UnprocessableError
+from lockflight.ports.errors import UnreachableError
+from lockflight.ports.git_servers import UnprocessableError
 from tests.fakes.git_server import FakeGitServer
 from tests.real_git import RealServer
 from tests.workflow.custody import Audited, exceptions
@@ -216,15 +215,6 @@ def request_for(repository):
         refs=("refs/heads/main",),
         since=(repository.first,),
     )
-
-
-async def test_a_server_with_only_the_methods_of_git_server_is_told_what_it_lacks():
-    repository = (server := FakeGitServer()).create()
-    methods = {name for name in vars(GitServer) if not name.startswith("_")}
-    assert methods == {"close", "contains", "first_parents", "pull_request", "repository", "tag"}
-    repository.change()
-    with pytest.raises(RefusedError, match=r"add the methods of .*ReadsAllCommits"):
-        await read_source(SimpleNamespace(**{name: getattr(server, name) for name in methods}), request_for(repository))
 
 
 def fail_to_list(bank, head):

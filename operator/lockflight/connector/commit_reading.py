@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
 
@@ -13,6 +14,8 @@ from lockflight.api.reviews import (
     MergedPullRequest,
     SourceRequest,
 )
+from lockflight.connector.basic_server import BasicServer
+from lockflight.policy.source.ancestry import head_before
 from lockflight.policy.source.approval import is_exempt_author
 from lockflight.policy.source.chain import History
 from lockflight.policy.source.graph import first_parent_line, walk
@@ -92,6 +95,8 @@ class CommitReader:
         self._stored_pulls: dict[str, set[str]] = defaultdict(set)
         """By commit: the merge commits of the stored pull requests that may have brought it."""
         self._recalled: set[str] = set()
+        self._unlisted: dict[str, set[str]] = defaultdict(set)
+        """By commit: the branches whose first parents the server does not tell, and may include it."""
 
     async def merges(self, since: str, own_branches: Sequence[str]) -> AsyncIterator[Merge]:
         """What the history lacks, each before its parents. ``own_branches`` contain the revision."""
@@ -100,13 +105,15 @@ class CommitReader:
                 if not is_pattern(branch) and branch not in own_branches:
                     await self._follow_branch(branch, since)
         done: set[str] = set()
+        line = set(first_parent_line(self._request.revision, partial(_parents, self._commits))[0])
         for sha in walk(self._request.revision, partial(_parents, self._commits))[0]:
             if sha in done:
                 continue
             is_asked = sha in self._to_ask and sha not in self._in_fast_forward
-            merge = self._stored(sha, is_asked=is_asked)
+            doubt = None if is_asked and sha in line else await self._doubt(sha)
+            merge = self._stored(sha, is_asked=is_asked or doubt is not None)
             if merge is None:
-                merge = await self._ask(self._commits[sha]) if is_asked else await self._brought(self._commits[sha])
+                merge = await self._read(self._commits[sha], doubt, is_asked=is_asked)
                 yield merge
             elif merge.pull_request and sha == merge.commits[0]:
                 for parent in self._commits[sha].parents[0 if merge.onto else 1 :]:
@@ -117,6 +124,22 @@ class CommitReader:
                 done.update(merge.commits[merge.commits.index(sha) :])
             if is_asked:
                 self._follow_parents(merge, self._commits[sha])
+            self._pass_on_unlisted(merge, self._commits[sha])
+
+    async def _doubt(self, sha: str) -> str | None:
+        """Why a commit that a merge has brought may have needed a pull request of its own."""
+        for branch in sorted(self._unlisted[sha]):
+            with suppress(LastingError):
+                if not await self._questions.ask(partial(self._server.contains, self._repository, branch, sha)):
+                    continue
+            return f"it may have been pushed to {branch}, whose commits this GitServer does not list"[:_MAX_PROBLEM]
+        return None
+
+    def _pass_on_unlisted(self, merge: Merge, commit: Commit) -> None:
+        """What a pull request has brought into a branch was not pushed there."""
+        branches, pull = self._unlisted[commit.sha], merge.pull_request
+        for parent in (*(merge.parents or ()), *filter(None, [merge.onto])) if pull else commit.parents:
+            self._unlisted[parent] |= branches - {pull.branch} if pull and parent != head_before(merge) else branches
 
     def _stored(self, sha: str, *, is_asked: bool) -> Merge | None:
         """Servers list pull requests late, and other releases may not have asked which branch a commit has entered."""
@@ -128,6 +151,10 @@ class CommitReader:
         return None if is_asked or self._unread_branch or merge.problem or merge.branches or merge.pusher else merge
 
     async def _follow_branch(self, branch: str, since: str) -> None:
+        if isinstance(self._server, BasicServer):
+            self._unlisted[self._request.revision].add(branch)
+            return
+
         async def commits_of_branch() -> tuple[str | None, Mapping[str, Commit]]:
             head = await self._server.branch(self._repository, branch)
             return head, await self._server.between(self._repository, since, head) if head else {}
@@ -157,6 +184,13 @@ class CommitReader:
         elif merge.onto:
             line = first_parent_line(commit.sha, partial(_parents, self._commits))[0]
             self._in_fast_forward.update(line[: line.index(merge.onto)] if merge.onto in line else line)
+
+    async def _read(self, commit: Commit, doubt: str | None, *, is_asked: bool) -> Merge:
+        if doubt is not None:
+            merge = await self._ask(commit)
+            counts = merge.pull_request and matches_branch(merge.pull_request.branch, self._request.branches)
+            return merge if counts else self._unasked(commit).with_fields(problem=doubt)
+        return await self._ask(commit) if is_asked else await self._brought(commit)
 
     async def _brought(self, commit: Commit) -> Merge:
         """A commit that came in with a pull request."""

@@ -21,6 +21,7 @@ from lockflight.api.reviews import (
     branch_ref,
     tag_ref,
 )
+from lockflight.connector.basic_server import BasicServer
 from lockflight.connector.branching import branches_of, is_branching
 from lockflight.connector.commit_reading import NOT_MERGED, CommitReader, Questions, names_of
 from lockflight.connector.undoing import find_undoing
@@ -61,12 +62,7 @@ async def read_source(
     Commits are not read again if one of the ``others``, the readings of the same application, has them. ``save`` gets
     the progress, also before an error. With ``gives_up``, what the server keeps failing to tell is stored as unknown.
     """
-    if not isinstance(server, ReadsAllCommits):
-        msg = (
-            f"{type(server).__name__} cannot list the commits of merged branches, so reviews cannot be read: "
-            "add the methods of lockflight.ports.git_servers.ReadsAllCommits"
-        )
-        raise RefusedError(msg)
+    server = server if isinstance(server, ReadsAllCommits) else BasicServer(server)
     repository = await server.repository(request.repository.partition("/")[2])
     reading = reading or SourceReading(repository=request.repository, revision=request.revision)
     if reading.repository_id not in (None, repository.id):

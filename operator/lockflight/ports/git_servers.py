@@ -176,7 +176,7 @@ class GitServer(Protocol):
 
 @runtime_checkable
 class ReadsAllCommits(GitServer, Protocol):
-    """A GitServer that also tells about the commits of merged branches. Reviews cannot be read without that."""
+    """A GitServer that also tells about branches and contents. Without that, more commits need a waiver."""
 
     async def branch(self, repository: Repository, name: str) -> str | None:
         """The head of a branch. None if there is no such branch."""
