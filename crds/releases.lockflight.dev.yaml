@@ -1782,10 +1782,12 @@ spec:
                           type: array
                         gap:
                           description: 'Diverged: the revision lacks since, and branching does not explain that. TooLong:
-                            not all commits were read.'
+                            not all commits were read. NotCompared: the server keeps failing to compare the two, and is
+                            asked again.'
                           enum:
                           - Diverged
                           - TooLong
+                          - NotCompared
                           type: string
                         since:
                           description: The commit that runs, or the starting commit.

@@ -241,6 +241,46 @@ async def test_a_comparison_that_keeps_failing_is_tried_again(bank):
     assert await bank.world.phase("chg-payments-1.0.0") == "Succeeded"
 
 
+async def test_a_comparison_that_keeps_failing_can_be_waived_and_stays_a_gap(bank):
+    fail_to_list(bank, bank.repository.change())
+    assert "can waive" not in await verdict(bank)
+    for _ in range(3):
+        await bank.retry(PATIENCE)
+    assert f"--since {bank.repository.first} --commits none" in await bank.message("chg-payments-1.0.0")
+    assert len((await bank.world.status("Release", "payments-1.0.0"))["source"]["joins"]) == 1
+    await bank.waive("payments-1.0.0", bank.repository.first, commits=[])
+    await bank.settle()
+    assert await bank.world.phase("chg-payments-1.0.0") == "Succeeded"
+    report = await bank.report()
+    assert (report["exitCode"], [kind for kind, _ in exceptions(report)]) == (1, ["Gap", "Waiver"])
+    assert "has not compared" in exceptions(report)[0][1]
+    bank.repository.change()
+    assert await verdict(bank, "1.1.0") == "Succeeded"
+
+
+async def test_the_waiver_of_a_failed_comparison_covers_no_commit_that_is_read_later(bank):
+    working = fail_to_list(bank, pushed := bank.repository.push("main", "dana"))
+    release = await bank.release("1.0.0")
+    await bank.settle()
+    await bank.retry(PATIENCE)
+    await bank.waive(release, bank.repository.first, commits=[])
+    bank.server.between = working
+    await bank.retry()
+    assert await bank.deploy(release) == "Waiting"
+    assert (await bank.message(f"chg-{release}")).startswith(f"commit {pushed[:12]} came without")
+
+
+async def test_commits_are_named_although_the_dropped_ones_cannot_be_listed(bank):
+    ran = bank.repository.change()
+    assert await verdict(bank) == "Succeeded"
+    bank.repository.move("main", bank.repository.first, "dana")
+    pushed = bank.repository.push("main", "dana")
+    fail_to_list(bank, ran)
+    await verdict(bank, "1.1.0")
+    await bank.retry(PATIENCE)
+    assert f"HTTP 500; also, commit {pushed[:12]}" in await bank.message("chg-payments-1.1.0")
+
+
 async def test_an_unreadable_develop_hides_no_direct_push(bank):
     fail_to_list(bank, pushed := bank.repository.push("develop", "dana"))
     bank.repository.move("next", pushed, "dana")

@@ -14,6 +14,7 @@ MAX_MERGES: Final = 100
 MAX_JOINS: Final = 32
 MAX_REFS: Final = 64
 MAX_SOURCE_AUTHORS: Final = 1024
+MAX_PROBLEM: Final = 1024
 MAX_BASES: Final = 256
 MAX_DROPPED: Final = 100
 MAX_WAIVED_COMMITS: Final = 64
@@ -151,6 +152,8 @@ class GapCause(StrEnum):
     DIVERGED = "Diverged"
     """The release lacks what runs, and branching does not explain that, as after a force push."""
     TOO_LONG = "TooLong"
+    NOT_COMPARED = "NotCompared"
+    """A working server keeps failing to compare the two. The connector keeps trying."""
     NO_START = "NoStart"
     """Nothing runs that names its commit, and there is no starting commit."""
     UNREAD = "Unread"
@@ -164,10 +167,10 @@ class Join(Schema):
         description="The first parent at which the commits end. It differs from since if that came in with a merged "
         "branch, or if there is a gap."
     )
-    gap: Literal["Diverged", "TooLong"] | None = Field(
+    gap: Literal["Diverged", "TooLong", "NotCompared"] | None = Field(
         None,
         description="Diverged: the revision lacks since, and branching does not explain that. TooLong: not all commits "
-        "were read.",
+        "were read. NotCompared: the server keeps failing to compare the two, and is asked again.",
     )
     bases: Annotated[tuple[CommitId, ...], Field(max_length=MAX_BASES)] | None = Field(
         None, description="All commits of since at which those of the revision end. Absent with only first parents."
@@ -199,7 +202,9 @@ class SourceReading(Schema):
     authors: Annotated[tuple[_Name, ...], Field(max_length=MAX_SOURCE_AUTHORS)] = Field(
         (), description="Authors, co-authors, openers, and pushers of all commits in joins. They cannot decide."
     )
-    problem: Annotated[str, Field(max_length=1024)] | None = Field(None, description="Why the last attempt failed.")
+    problem: Annotated[str, Field(max_length=MAX_PROBLEM)] | None = Field(
+        None, description="Why the last attempt failed."
+    )
 
 
 def branch_ref(name: str) -> str:

@@ -36,11 +36,16 @@ _MAX_NAME: Final = 150
 _MAX_PROBLEM: Final = 300
 NOT_MERGED: Final = "0" * 40
 """Stands for the merge commit of an open pull request."""
+_FINAL: Final = (TooLongError, UnprocessableError)
 _T = TypeVar("_T")
 
 
 class LastingError(TooLongError):
     """The server answers, but not this question. Like a list that is too long, that is a fact to store."""
+
+
+class GivenUpError(LastingError):
+    """It has lasted for long, but the server does not say that it will."""
 
 
 class Questions:
@@ -52,25 +57,24 @@ class Questions:
         """Without ``gives_up``, an error lasts only if the server says so."""
         self.server, self.repository, self.request, self._gives_up = server, repository, request, gives_up
 
-    async def ask(self, question: Callable[[], Awaitable[_T]], *, may_give_up: bool = True) -> _T:
+    async def ask(self, question: Callable[[], Awaitable[_T]]) -> _T:
         """Raises LastingError, and other PortErrors for what is worth another attempt."""
         try:
             return await question()
         except PortError as error:
-            if not self._may_last(error, may_give_up=may_give_up):
+            if not self._may_last(error):
                 raise
         # If this fails too, the whole server is at fault.
         await self.server.branch(self.repository, self.repository.default_branch)
         try:
             return await question()
         except PortError as error:
-            if not self._may_last(error, may_give_up=may_give_up):
+            if not self._may_last(error):
                 raise
-            raise LastingError(str(error)) from error
+            raise (LastingError if isinstance(error, _FINAL) else GivenUpError)(str(error)) from error
 
-    def _may_last(self, error: PortError, *, may_give_up: bool) -> bool:
-        is_final = isinstance(error, (TooLongError, UnprocessableError))
-        return is_final or (may_give_up and self._gives_up and not isinstance(error, (BusyError, LoginError)))
+    def _may_last(self, error: PortError) -> bool:
+        return isinstance(error, _FINAL) or (self._gives_up and not isinstance(error, (BusyError, LoginError)))
 
 
 class CommitReader:

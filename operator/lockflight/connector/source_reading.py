@@ -10,6 +10,7 @@ from lockflight.api.reviews import (
     MAX_DROPPED,
     MAX_JOINS,
     MAX_MERGES,
+    MAX_PROBLEM,
     MAX_RANGES,
     MAX_SOURCE_AUTHORS,
     CommitRange,
@@ -23,7 +24,7 @@ from lockflight.api.reviews import (
 )
 from lockflight.connector.basic_server import BasicServer
 from lockflight.connector.branching import branches_of, is_branching
-from lockflight.connector.commit_reading import NOT_MERGED, CommitReader, Questions, names_of
+from lockflight.connector.commit_reading import NOT_MERGED, CommitReader, GivenUpError, Questions, names_of
 from lockflight.connector.undoing import find_undoing
 from lockflight.policy.source.chain import Chain, History, missing_authors, of_same_repository
 from lockflight.policy.source.graph import first_parent_line, walk
@@ -77,9 +78,9 @@ async def read_source(
     # Before a merge, commits have no pull request yet, and that must not be stored.
     if branches_of(reader.reading):
         for since in request.since:
-            if reader.history.chain(since).gap is GapCause.UNREAD:
+            if reader.history.chain(since).gap in (GapCause.UNREAD, GapCause.NOT_COMPARED):
                 await reader.join(since)
-    return reader.reading.with_fields(problem=None)
+    return reader.reading.with_fields(problem=str(reader.failure)[:MAX_PROBLEM] if reader.failure else None)
 
 
 async def read_open(
@@ -108,6 +109,8 @@ class _Reader:
         self, questions: Questions, reading: SourceReading, others: Sequence[SourceReading], save: Save | None
     ) -> None:
         self.reading = reading
+        self.failure: GivenUpError | None = None
+        """Why a comparison has to be tried again."""
         self._questions, self._others, self._save = questions, of_same_repository(reading, others), save
         self._server, self._repository = questions.server, questions.repository
 
@@ -140,8 +143,11 @@ class _Reader:
         commits: Mapping[str, Commit] = {}
         join = Join(since=since, base=self.reading.revision, bases=())
         try:
-            # A gap is stored for good, so only the server can say that there are too many commits.
-            commits, join = await self._questions.ask(partial(self._compare, since), may_give_up=False)
+            try:
+                commits, join = await self._questions.ask(partial(self._compare, since))
+                join = await self._questions.ask(partial(self._with_dropped, join))
+            except GivenUpError as error:
+                join, self.failure = join.with_fields(gap="NotCompared"), error
             await self._read(commits, join)
             merges = History(self.reading.with_fields(joins=(join,)), self._others).added_to(since) or ()
             join = join.with_fields(undoing=await self._undoing(since, merges, commits) or None)
@@ -179,13 +185,16 @@ class _Reader:
             commits = await self._server.between(self._repository, since, revision)
         except GoneError:
             return await self._compare_with_earlier(since)
-        join = self._join_of(since, commits)
-        if since in (join.bases or ()):
-            return commits, join
+        return commits, self._join_of(since, commits)
+
+    async def _with_dropped(self, join: Join) -> Join:
+        since, revision = join.since, self.reading.revision
+        if join.gap or since in (join.bases or ()):
+            return join
         dropped = await self._server.between(self._repository, revision, since)
         newest = walk(since, lambda sha: dropped[sha].parents if sha in dropped else None)[0][:MAX_DROPPED]
         is_expected = not dropped or await is_branching(self._questions, self.reading, self._others, since, dropped)
-        return commits, join.with_fields(dropped=tuple(newest) or None, gap=None if is_expected else "Diverged")
+        return join.with_fields(dropped=tuple(newest) or None, gap=None if is_expected else "Diverged")
 
     async def _compare_with_earlier(self, since: str) -> tuple[Mapping[str, Commit], Join]:
         """With an ancestor of a commit that the server has lost. Whoever waives the gap should see these commits."""

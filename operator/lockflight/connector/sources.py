@@ -16,7 +16,7 @@ from lockflight.api.common import API_VERSION
 from lockflight.api.git_servers import find_git_server
 from lockflight.api.kinds import Kind
 from lockflight.api.release import Release
-from lockflight.api.reviews import SourceReading, SourceRequest
+from lockflight.api.reviews import MAX_PROBLEM, GapCause, SourceReading, SourceRequest
 from lockflight.connector.git_logins import GitLogins
 from lockflight.connector.source_reading import Save, read_source
 from lockflight.policy.source.chain import is_answered
@@ -153,7 +153,9 @@ class Sources:
             reading and (reading.repository, reading.revision) != (request.repository, request.revision)
         ):
             return False
-        return not is_answered(request, reading, self._others(application, watched))
+        gaps = {join.since: join.gap for join in reading.joins} if reading else {}
+        has_failed = any(gaps.get(since) == GapCause.NOT_COMPARED.value for since in request.since)
+        return has_failed or not is_answered(request, reading, self._others(application, watched))
 
     async def _attempt(self, application: Application, name: str, watched: _Watched) -> None:
         request, save = watched.request, partial(self._save, application[0], name, watched)
@@ -163,7 +165,8 @@ class Sources:
         try:
             # The watch may be behind this process's own writes.
             await self._fresh(application[0], name, watched)
-            await save(await self._read(request, watched, self._others(application, watched), save))
+            await save(read := await self._read(request, watched, self._others(application, watched), save))
+            problem = read.problem
         except NotLeaderError:
             raise
         except PortError as error:
@@ -177,7 +180,7 @@ class Sources:
             with suppress(PortError):
                 reading = (await self._fresh(application[0], name, watched)).status.source
                 reading = reading or SourceReading(repository=request.repository, revision=request.revision)
-                await save(reading.with_fields(problem=problem[:1024]))
+                await save(reading.with_fields(problem=problem[:MAX_PROBLEM]))
         self._pause(watched, is_done=not self._needs_reading(application, watched))
 
     async def _read(

@@ -265,6 +265,8 @@ class _Follower:
         if join is not None and join.gap is None and join.dropped and base in known:
             dropped = tuple(dict.fromkeys((*join.dropped, *left_behind)))
             return _Walk(commits, base, dropped=dropped, left_behind=left_behind)
+        if join is not None and join.gap == GapCause.NOT_COMPARED.value and ran not in contained:
+            return _Walk(commits, base, f"the Git server has not compared it with {short(ran)}, which ran before")
         has_diverged = any(each.gap is GapCause.DIVERGED for each in ranges)
         if base not in known:
             if not has_diverged:

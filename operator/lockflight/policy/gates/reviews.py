@@ -45,8 +45,7 @@ def _judge(inputs: GateInput, now: datetime) -> Verdict:
     gaps = {each.gap: each for each in ranges if each.has_open_gap}
     if judged := gaps.get(GapCause.DIVERGED):
         advice = "build a new version that contains it, or a Hotfix of what runs"
-        unreviewed = f"; also, {describe_exceptions(judged.unreviewed)}" if judged.unreviewed else ""
-        message = f"{describe_gap(judged)}: {advice}{unreviewed}"
+        message = f"{describe_gap(judged)}: {advice}{_also_unreviewed(judged)}"
         return _waivable(waiting(reasons.HISTORY_DIVERGED, message), inputs, judged, now)
     if GapCause.NO_START in gaps:
         return waiting(
@@ -61,11 +60,19 @@ def _judge(inputs: GateInput, now: datetime) -> Verdict:
     if judged := gaps.get(GapCause.TOO_LONG):
         message = f"{describe_gap(judged)}: promote a release of an earlier commit first"
         return _waivable(waiting(reasons.REVIEW_MISSING, message), inputs, judged, now)
+    if judged := gaps.get(GapCause.NOT_COMPARED):
+        problem = inputs.release.status.source.problem if inputs.release.status.source else None
+        message = f"{describe_gap(judged)}; the connector keeps trying: {problem or 'see its log'}"
+        return _waivable(waiting(reasons.REVIEW_MISSING, message + _also_unreviewed(judged)), inputs, judged, now)
     # The longest range first, because its waiver also covers the others.
     if judged := max((each for each in ranges if each.unreviewed), key=lambda each: each.commits, default=None):
         message = f"{describe_exceptions(judged.unreviewed)}: that stays in the history, so somebody has to review it"
         return _waivable(waiting(reasons.REVIEW_MISSING, message), inputs, judged, now)
     return passed("; ".join(map(describe_range, ranges)))
+
+
+def _also_unreviewed(judged: ReviewedRange) -> str:
+    return f"; also, {describe_exceptions(judged.unreviewed)}" if judged.unreviewed else ""
 
 
 def _commits_option(judged: ReviewedRange) -> str:

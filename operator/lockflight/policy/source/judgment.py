@@ -128,7 +128,7 @@ class _Judge:
             )
             exceptions.setdefault(exception, []).append(commit)
         # What has not been read yet has authors whom nobody knows, so it cannot be waived.
-        is_waivable = chain.gap in (GapCause.DIVERGED, GapCause.TOO_LONG)
+        is_waivable = chain.gap in (GapCause.DIVERGED, GapCause.TOO_LONG, GapCause.NOT_COMPARED)
         return {
             "since": chain.since,
             "base": chain.base,

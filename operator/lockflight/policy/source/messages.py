@@ -19,8 +19,10 @@ def describe_unread(release: Release, what: str) -> str:
 
 
 def describe_gap(judged: ReviewedRange) -> str:
-    """Of a range that has diverged or is too long."""
+    """Of a range that has diverged, is too long, or was not compared."""
     since = f"commit {(judged.since or '')[:12]}, {'which runs here' if judged.running else 'the starting commit'}"
+    if judged.gap is GapCause.NOT_COMPARED:
+        return f"the Git server fails to compare the release with {since}, which may hide commits and a force push"
     if judged.gap is GapCause.TOO_LONG:
         return f"there are too many commits to read since {since}"
     return f"{since}, is not in the history of {judged.revision[:12]}, as after a force push"
