@@ -1262,8 +1262,7 @@ spec:
                     API server.
                   properties:
                     allReleases:
-                      description: 'true: the waiver of these findings covers every release of the application until it
-                        ends.'
+                      description: 'true: the waiver covers every release of the application while a finding has no fix.'
                       type: boolean
                     attestation:
                       description: 'The signed result: an in-toto test-result statement in a DSSE envelope or a Sigstore
@@ -1636,6 +1635,14 @@ spec:
                       enum:
                       - image-scan
                       type: string
+                    unfixed:
+                      description: Those of the IDs in findings for which the scanner knows no fixed version.
+                      items:
+                        maxLength: 48
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9._:+~]{0,47}$
+                        type: string
+                      maxItems: 200
+                      type: array
                     url:
                       description: URL of the report.
                       maxLength: 1024
@@ -1728,6 +1735,14 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    unfixed:
+                      description: Those of the IDs in findings for which the scanner knows no fixed version.
+                      items:
+                        maxLength: 48
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9._:+~]{0,47}$
+                        type: string
+                      maxItems: 200
+                      type: array
                     url:
                       description: URL of the report.
                       maxLength: 1024

@@ -241,7 +241,7 @@ async def test_a_config_release_has_the_scans_and_waivers_of_its_base_but_a_new_
 
 
 async def test_a_waiver_for_all_releases_covers_a_new_version_until_it_ends_or_is_withdrawn(world):
-    await scan(world, HIGH)
+    await scan(world, HIGH, unfixed=["CVE-1"])
     await waive(world, "CVE-1", days=1, allReleases=True)
     later = await waiting(world, "1.1.0", "next")
     assert await reason(world, later) == "Passed"
@@ -252,6 +252,18 @@ async def test_a_waiver_for_all_releases_covers_a_new_version_until_it_ends_or_i
         assert await reason(world, later) == "Passed"
         await withdraw(world, "CVE-1", by=person, release=release)
         assert await reason(world, later) == "FindingsNotWaived"
+
+
+@pytest.mark.parametrize("scanner", ["trivy", "grype"])
+async def test_a_waiver_for_all_releases_covers_only_its_own_once_there_is_a_fix(world, scanner):
+    await scan(world, HIGH, unfixed=["CVE-1"])
+    await waive(world, "CVE-1", allReleases=True)
+    await scan(world, HIGH, scanner=scanner)
+    assert await reason(world) == "Passed"
+    gate = await evidence(world, await waiting(world, "1.1.0", "next"))
+    assert gate["reason"] == "FindingsNotWaived"
+    assert gate["message"].endswith("tess waived CVE-1 for all releases only while scans show no fix")
+    assert "unfixed" not in world.records(AuditAction.SCANNED)[-1].spec.facts["scans"][0]
 
 
 async def test_a_rollback_needs_no_scan_and_its_record_says_what_was_known(world):

@@ -111,5 +111,5 @@ class EvidenceWord(Schema):
     )
     until: Time | None = Field(None, description="When the waiver of these findings ends, in at most 90 days.")
     all_releases: bool | None = Field(
-        None, description="true: the waiver of these findings covers every release of the application until it ends."
+        None, description="true: the waiver covers every release of the application while a finding has no fix."
     )

@@ -89,6 +89,9 @@ class _ScanResult(Schema):
     url: Annotated[str, Field(max_length=1024)] | None = Field(None, description="URL of the report.")
     by: ObjectName | None = Field(None, description="User who attested it. Stamped by the API server.")
     groups: Groups = Field((), description="Groups of the user at that time. Stamped by the API server.")
+    unfixed: Annotated[tuple[FindingId, ...], Field(max_length=MAX_LISTED_FINDINGS)] | None = Field(
+        None, description="Those of the IDs in findings for which the scanner knows no fixed version."
+    )
 
 
 class Scan(_ScanResult):

@@ -205,7 +205,9 @@ RESULTS = ("Passed", "Failed", "NotApplicable", "Withdrawn")
 @click.option("--scan", "scans", type=_FILE, multiple=True, help="JSON of Trivy or Grype about an image; repeat.")
 @click.option("--allow-empty-scan", is_flag=True, help="Accept a scan that shows no packages.")
 @click.option("--waive", "waived", multiple=True, metavar="ID", help="Waive this finding of a scan; repeat.")
-@click.option("--all-releases", is_flag=True, help="With --waive: for every release of the application, until it ends.")
+@click.option(
+    "--all-releases", is_flag=True, help="With --waive: for every release of the application, while there is no fix."
+)
 @click.option("--until", metavar="DATE", help="Last day of the waiver in UTC, or its duration, such as 30d.")
 @click.option(
     "--fail-on",

@@ -24,8 +24,8 @@ MAX_DIGESTS: Final = 8
 _FORMATS: Final = "trivy image --format json IMAGE, or grype --output json IMAGE"
 _REPO_DIGEST: Final = re.compile(r"\S+@(sha256:[0-9a-f]{64})")
 _SEVERITIES: Final = {severity.lower(): severity for severity in Severity} | {"negligible": Severity.LOW}
-_TRIVY_FINDING: Final[Shape] = {"VulnerabilityID": None, "Severity": None}
-_GRYPE_FINDING: Final[Shape] = {"vulnerability": {"id": None, "severity": None}}
+_TRIVY_FINDING: Final[Shape] = {"VulnerabilityID": None, "Severity": None, "FixedVersion": None}
+_GRYPE_FINDING: Final[Shape] = {"vulnerability": {"id": None, "severity": None, "fix": {"state": None}}}
 _HEADER: Final[dict[str, Shape]] = {
     "SchemaVersion": None,
     "ArtifactType": None,
@@ -44,12 +44,14 @@ class _Content:
 
     header: dict[str, Any] = field(default_factory=dict)
     findings: dict[str, Severity] = field(default_factory=dict)
+    fixable: set[str] = field(default_factory=set)
+    """In at least one package."""
     has_packages: bool = False
 
     def at(self, *path: str) -> Any:
         return _at(self.header, *path)
 
-    def add(self, name: object, level: object) -> None:
+    def add(self, name: object, level: object, *, has_fix: bool) -> None:
         severity = _SEVERITIES.get(str(level).lower())
         if not isinstance(name, str) or not name:
             msg = "one of its findings has no ID"
@@ -59,6 +61,7 @@ class _Content:
             raise ReportError(msg)
         name = name if re.fullmatch(FINDING_ID, name) else _storable_id(name)
         self.findings[name] = max(severity, self.findings.get(name, severity), key=lambda each: each.rank)
+        self.fixable.update([name] if has_fix else ())
         self.has_packages = True
         if len(self.findings) > MAX_FINDINGS:
             msg = f"it has more than {MAX_FINDINGS} distinct findings"
@@ -95,8 +98,9 @@ def _read(text: Iterable[str]) -> _Content:
             content.header[key] = True
             for _ in stream.items():
                 finding = _at(stream.read(_GRYPE_FINDING), "vulnerability")
+                has_fix = _at(finding, "fix", "state") == "fixed"
                 # Grype leaves out a severity that it does not know.
-                content.add(_at(finding, "id"), _at(finding, "severity") or Severity.UNKNOWN)
+                content.add(_at(finding, "id"), _at(finding, "severity") or Severity.UNKNOWN, has_fix=has_fix)
         elif key == "ignoredMatches":
             for _ in _items(stream):
                 stream.read()
@@ -114,7 +118,9 @@ def _read_trivy_result(stream: JsonStream, content: _Content) -> None:
             continue
         for _ in _items(stream):
             finding = stream.read(_TRIVY_FINDING)
-            content.add(_at(finding, "VulnerabilityID"), _at(finding, "Severity"))
+            content.add(
+                _at(finding, "VulnerabilityID"), _at(finding, "Severity"), has_fix=bool(_at(finding, "FixedVersion"))
+            )
 
 
 def _items(stream: JsonStream) -> Iterator[int]:
@@ -149,7 +155,8 @@ def _scans(content: _Content, *, may_be_empty: bool) -> list[Scan]:
     platform = "/".join(quote(part, 24) for part in architecture if part)[:64] or None
     scanned_at, findings = _time(time), Tally(content.findings).listed(MAX_LISTED_FINDINGS)
     scan = Scan(image=digests[0], platform=platform, scanner=scanner, scanned_at=scanned_at, findings=findings)
-    return [scan.with_fields(image=digest, empty=is_empty or None) for digest in digests]
+    unfixed = tuple(name for each in findings for name in each.ids if name not in content.fixable)
+    return [scan.with_fields(image=digest, empty=is_empty or None, unfixed=unfixed or None) for digest in digests]
 
 
 def _digests(names: object) -> list[str]:

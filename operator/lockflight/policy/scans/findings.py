@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from lockflight.api.scans import Findings, Severity
+from lockflight.api.scans import Findings, Scan, Severity
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +50,13 @@ class Tally:
             findings.append(Findings(severity=severity, count=counts[severity], ids=tuple(ids)))
             limit -= len(ids)
         return tuple(findings)
+
+
+def with_findings(scan: Scan, findings: Iterable[Findings]) -> Scan:
+    """The scan with shorter lists of IDs."""
+    kept = tuple(findings)
+    listed = {name for each in kept for name in each.ids}
+    return scan.with_fields(findings=kept, unfixed=tuple(name for name in scan.unfixed or () if name in listed) or None)
 
 
 def describe_findings(findings: Iterable[Findings]) -> str:

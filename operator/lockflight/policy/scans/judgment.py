@@ -16,13 +16,15 @@ from lockflight.api.scans import (
     MAX_WAIVER,
     Scan,
     ScanReliance,
+    ScanReport,
     ScanRule,
     Waiver,
 )
 from lockflight.policy.approvals.evidence import waiver_objection
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.artifacts.facts import platform_digests
-from lockflight.policy.scans.findings import Tally
+from lockflight.policy.plans.difference import join_names
+from lockflight.policy.scans.findings import Tally, with_findings
 from lockflight.policy.scans.keeping import latest_scans
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, Refuse
@@ -62,6 +64,8 @@ class ScannedImage:
     """Why other scans do not count."""
     are_platforms_known: bool
     """Whether the registry has said if it is an index, and of which images."""
+    fixable: frozenset[str] = frozenset()
+    """The findings that some scan names without saying that they have no fix."""
 
 
 def scanned_images(
@@ -89,9 +93,14 @@ def scanned_images(
             max((scan.scanned_at for scan, objection in objections if not objection), default=None),
             tuple(ignored),
             platforms is not None,
+            _fixable((*latest, *pending)),
         )
 
     return tuple(map(scanned, sorted(set(images))))
+
+
+def _fixable(scans: Iterable[Scan | ScanReport]) -> frozenset[str]:
+    return frozenset(name for scan in scans for name in Tally.of(scan.findings).named.keys() - set(scan.unfixed or ()))
 
 
 def _with(release: Release, siblings: Mapping[str, Release]) -> Sequence[Release]:
@@ -153,15 +162,20 @@ def judge(  # noqa: PLR0913
     oldest = at - parse_duration(rule.max_age)
     blocking = findings_of(scanned).at_least(rule.fail_on)
     waivers, ignored, waived = [], [], set[str]()
+    own = {each.metadata.name for each in _with_bases(release, siblings)}
+    fixable = _fixable(release.status.scans or ()).union(*(image.fixable for image in scanned))
     for owner, entry, waiver in _waivers_for(release, siblings, rights):
-        names = tuple(name for name in waiver.findings if name in blocking.named)
+        covered = [name for name in waiver.findings if owner.metadata.name in own or name not in fixable]
+        if fixed := [name for name in waiver.findings if name in blocking.named and name not in covered]:
+            ignored.append(f"{waiver.by} waived {join_names(fixed)} for all releases only while scans show no fix")
+        names = tuple(name for name in covered if name in blocking.named)
         objection = (
             _expiry(waiver, at, now)
             or waiver_objection(waiver.by, owner, rights.persons)
             or waiver_objection(waiver.by, release, rights.persons)
             or _right_to_waive(release, entry).objection(rights)
         )
-        waived.update(() if objection else waiver.findings)
+        waived.update(() if objection else covered)
         if names and objection:
             ignored.append(f"{waiver.by} {objection}")
         elif names:
@@ -262,7 +276,7 @@ def relied_on(s: Snapshot, now: datetime) -> ScanReliance | None:
     scans = latest_scans(scan for image in judgment.images for scan in image.scans)
     return ScanReliance(
         rule=rule,
-        scans=tuple(scan.with_fields(findings=Tally.of(scan.findings).listed(0), groups=()) for scan in scans),
+        scans=tuple(with_findings(scan, Tally.of(scan.findings).listed(0)).with_fields(groups=()) for scan in scans),
         waivers=judgment.waivers,
         unscanned=tuple(image.name for image in judgment.unscanned),
         blocking=judgment.blocking.listed(MAX_LISTED_FINDINGS),

@@ -13,7 +13,7 @@ from lockflight.api.evidence import MOST_WORDS, EvidenceWord
 from lockflight.api.release import Release
 from lockflight.api.scans import MAX_LISTED_FINDINGS, MAX_SCANS, Scan, ScanReport, Severity
 from lockflight.policy.audit.chain import IMAGE_DIGEST_KIND, AuditEntry
-from lockflight.policy.scans.findings import Tally
+from lockflight.policy.scans.findings import Tally, with_findings
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import short_digest
 
@@ -50,7 +50,7 @@ def fitted(scans: Iterable[Scan]) -> tuple[Scan, ...] | None:
         if not limit:
             return None
         limit = limit * 3 // 4
-        kept = tuple(scan.with_fields(findings=Tally.of(scan.findings).listed(limit)) for scan in kept)
+        kept = tuple(with_findings(scan, Tally.of(scan.findings).listed(limit)) for scan in kept)
     return kept if len(kept) <= MAX_SCANS else None
 
 
@@ -68,7 +68,7 @@ def scan_entry(release: Release, scan: Scan, last: AuditRecordSpec | None, lowes
     """The audit entry with all scans of the image; None if its findings down to ``lowest`` are those in ``last``."""
     counted = (each if each.severity.rank >= lowest.rank else each.with_fields(ids=()) for each in scan.findings)
     recorded = recorded_scans(last)
-    scans = latest_scans((*recorded, scan.with_fields(findings=tuple(counted), groups=())))
+    scans = latest_scans((*recorded, with_findings(scan, counted).with_fields(groups=())))
     if _findings(scans, lowest) == _findings(recorded, lowest):
         return None
     return AuditEntry(
@@ -81,8 +81,9 @@ def scan_entry(release: Release, scan: Scan, last: AuditRecordSpec | None, lowes
     )
 
 
-def _findings(scans: Iterable[Scan], lowest: Severity) -> dict[tuple[str, ...], Tally]:
-    return {_origin(scan): tally for scan in scans if (tally := Tally.of(scan.findings).at_least(lowest))}
+def _findings(scans: Iterable[Scan], lowest: Severity) -> dict[tuple[str, ...], tuple[Tally, set[str]]]:
+    tallies = ((scan, Tally.of(scan.findings).at_least(lowest)) for scan in scans)
+    return {_origin(scan): (tally, tally.named.keys() & (scan.unfixed or ())) for scan, tally in tallies if tally}
 
 
 def with_recorded(scans: Sequence[Scan], recorded: Iterable[Scan]) -> tuple[Scan, ...]:

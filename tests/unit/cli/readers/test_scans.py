@@ -38,6 +38,14 @@ def test_a_vulnerability_counts_once_with_its_worst_severity(read):
     assert describe_findings(read(grype(matches=matches))[0].findings) == "1 High (CVE-1)"
 
 
+def test_a_finding_is_unfixed_only_if_no_package_has_a_fix(read):
+    states = [("CVE-1", "fixed"), ("CVE-1", "not-fixed"), ("CVE-2", "wont-fix"), ("CVE-3", "unknown")]
+    matches = [{"vulnerability": {"id": name, "severity": "High", "fix": {"state": state}}} for name, state in states]
+    report = trivy(FINDINGS)
+    report["Results"][0]["Vulnerabilities"][0]["FixedVersion"] = "1.3.1"
+    assert read(report)[0].unfixed == read(grype(matches=matches))[0].unfixed == ("CVE-2", "CVE-3")
+
+
 def test_a_long_report_keeps_all_counts_and_the_worst_ids(read):
     (scan,) = read(trivy({f"CVE-{number}": "LOW" for number in range(12_000)} | {"ZZZ-1": "CRITICAL"}))
     assert [(each.count, len(each.ids)) for each in scan.findings] == [(1, 1), (12_000, MAX_LISTED_FINDINGS - 1)]
