@@ -15,9 +15,10 @@ from lockflight.adapters import pki
 from lockflight.adapters.git_servers import default_api_url
 from lockflight.adapters.git_servers.contents import merge_lines
 from lockflight.adapters.git_servers.diffs import are_same_changes
+from lockflight.adapters.git_servers.pushes import Push, PushLog
 from lockflight.adapters.git_servers.values import authors_of
 from lockflight.ports.errors import GoneError, RefusedError, UnreachableError
-from lockflight.ports.git_servers import Author, RateLimitError, TooLongError, UnreadableError
+from lockflight.ports.git_servers import Author, Commit, RateLimitError, TooLongError, UnreadableError
 from lockflight.ports.tickets import LoginError
 from tests.contract.test_git_servers import merged, standing_approvals
 from tests.fakes.clock import START
@@ -420,3 +421,12 @@ def test_co_authors_as_people_write_them():
         Author("carl@bank.example"),
         Author("7+rita@users.noreply.github.com", "rita"),
     )
+
+
+async def test_a_push_that_newer_entries_have_moved_to_the_next_page_still_begins_its_branch():
+    push = Push(branch="work", before="some earlier commit", after="head", account="dana", at=START)
+
+    async def read(query):
+        return ([push, replace(push, before=None, after=None)], None) if query else ([push], {"page": "2"})
+
+    assert await PushLog(read, {}).leading_to("work", "head", [Commit(sha="head", parents=("base",))], START) == [push]

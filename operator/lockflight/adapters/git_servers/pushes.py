@@ -131,5 +131,7 @@ def _begins(found: Sequence[Push], older: Sequence[Push], fork_points: Collectio
     if not found:
         return False
     first = found[-1]
-    follows_creation = bool(older) and older[0].after is None and older[0].account == first.account
+    # If the log grows between two pages, the second repeats the end of the first.
+    previous = next((each for each in older if each not in found), None)
+    follows_creation = previous is not None and previous.after is None and previous.account == first.account
     return first.before is None or first.before in fork_points or follows_creation
