@@ -248,6 +248,9 @@ async def test_a_comparison_that_keeps_failing_can_be_waived_and_stays_a_gap(ban
         await bank.retry(PATIENCE)
     assert f"--since {bank.repository.first} --commits none" in await bank.message("chg-payments-1.0.0")
     assert len((await bank.world.status("Release", "payments-1.0.0"))["source"]["joins"]) == 1
+    await bank.waive("payments-1.0.0", bank.repository.first, commits=[bank.repository.branches["main"]])
+    await bank.settle()
+    assert await bank.world.phase("chg-payments-1.0.0") == "Waiting"
     await bank.waive("payments-1.0.0", bank.repository.first, commits=[])
     await bank.settle()
     assert await bank.world.phase("chg-payments-1.0.0") == "Succeeded"

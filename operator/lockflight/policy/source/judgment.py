@@ -127,15 +127,11 @@ class _Judge:
                 waived_by=waiver,
             )
             exceptions.setdefault(exception, []).append(commit)
-        # What has not been read yet has authors whom nobody knows, so it cannot be waived.
-        is_waivable = chain.gap in (GapCause.DIVERGED, GapCause.TOO_LONG, GapCause.NOT_COMPARED)
         return {
             "since": chain.since,
             "base": chain.base,
             "gap": chain.gap,
-            "gap_waived_by": next(
-                (each.by for each in self.waivers if is_waivable and each.since == chain.since), None
-            ),
+            "gap_waived_by": next((each.by for each in self.waivers if _covers_gap(each, chain)), None),
             "commits": len(chain.added_commits),
             "pull_requests": len({merge.pull_request.number for merge in chain.added if merge.pull_request}),
             "exceptions": tuple(each.with_fields(commits=tuple(commits)) for each, commits in exceptions.items()),
@@ -146,6 +142,16 @@ class _Judge:
 def _first_in_history(history: History, start: Start) -> Chain:
     chains = [history.chain(since) for since in start.candidates]
     return next((chain for chain in chains if chain.gap is not GapCause.DIVERGED), chains[0])
+
+
+def _covers_gap(waiver: EvidenceWord, chain: Chain) -> bool:
+    """What has not been read yet has authors whom nobody knows, so it cannot be waived."""
+    if chain.gap in (None, GapCause.UNREAD) or waiver.since != chain.since:
+        return False
+    # One that names commits which the gap hides was given for those, and not for all others.
+    known = chain.added_commits
+    names_only_known = all(any(commit.startswith(name) for commit in known) for name in waiver.commits or ())
+    return names_only_known or chain.gap is GapCause.DIVERGED
 
 
 def _covered_by(waiver: EvidenceWord, history: History, judged: Mapping[str, JudgedCommit]) -> list[str]:
