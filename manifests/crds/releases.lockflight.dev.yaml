@@ -1262,8 +1262,7 @@ spec:
                     API server.
                   properties:
                     allReleases:
-                      description: 'true: the waiver of these findings covers every release of the application until it
-                        ends.'
+                      description: 'true: the waiver covers every release of the application while a finding has no fix.'
                       type: boolean
                     attestation:
                       description: 'The signed result: an in-toto test-result statement in a DSSE envelope or a Sigstore
@@ -1636,6 +1635,14 @@ spec:
                       enum:
                       - image-scan
                       type: string
+                    unfixed:
+                      description: Those of the IDs in findings for which the scanner knows no fixed version.
+                      items:
+                        maxLength: 48
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9._:+~]{0,47}$
+                        type: string
+                      maxItems: 200
+                      type: array
                     url:
                       description: URL of the report.
                       maxLength: 1024
@@ -1728,6 +1735,14 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    unfixed:
+                      description: Those of the IDs in findings for which the scanner knows no fixed version.
+                      items:
+                        maxLength: 48
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9._:+~]{0,47}$
+                        type: string
+                      maxItems: 200
+                      type: array
                     url:
                       description: URL of the report.
                       maxLength: 1024
@@ -1782,16 +1797,27 @@ spec:
                           type: array
                         gap:
                           description: 'Diverged: the revision lacks since, and branching does not explain that. TooLong:
-                            not all commits were read.'
+                            not all commits were read. NotCompared: the server keeps failing to compare the two, and is
+                            asked again.'
                           enum:
                           - Diverged
                           - TooLong
+                          - NotCompared
                           type: string
                         since:
                           description: The commit that runs, or the starting commit.
                           maxLength: 64
                           pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
                           type: string
+                        undoing:
+                          description: Merge commits of pull requests into other branches that have brought changes of
+                            the revision's branch, and may not have kept them.
+                          items:
+                            maxLength: 64
+                            pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
+                            type: string
+                          maxItems: 256
+                          type: array
                       required:
                       - since
                       - base

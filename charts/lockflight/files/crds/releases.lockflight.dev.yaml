@@ -1393,8 +1393,8 @@ spec:
                     `releaseDigest` are stamped by the API server.
                   properties:
                     allReleases:
-                      description: 'true: the waiver of these findings covers every
-                        release of the application until it ends.'
+                      description: 'true: the waiver covers every release of the application
+                        while a finding has no fix.'
                       type: boolean
                     attestation:
                       description: 'The signed result: an in-toto test-result statement
@@ -1801,6 +1801,15 @@ spec:
                       enum:
                       - image-scan
                       type: string
+                    unfixed:
+                      description: Those of the IDs in findings for which the scanner
+                        knows no fixed version.
+                      items:
+                        maxLength: 48
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9._:+~]{0,47}$
+                        type: string
+                      maxItems: 200
+                      type: array
                     url:
                       description: URL of the report.
                       maxLength: 1024
@@ -1899,6 +1908,15 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    unfixed:
+                      description: Those of the IDs in findings for which the scanner
+                        knows no fixed version.
+                      items:
+                        maxLength: 48
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9._:+~]{0,47}$
+                        type: string
+                      maxItems: 200
+                      type: array
                     url:
                       description: URL of the report.
                       maxLength: 1024
@@ -1957,16 +1975,29 @@ spec:
                           type: array
                         gap:
                           description: 'Diverged: the revision lacks since, and branching
-                            does not explain that. TooLong: not all commits were read.'
+                            does not explain that. TooLong: not all commits were read.
+                            NotCompared: the server keeps failing to compare the two,
+                            and is asked again.'
                           enum:
                           - Diverged
                           - TooLong
+                          - NotCompared
                           type: string
                         since:
                           description: The commit that runs, or the starting commit.
                           maxLength: 64
                           pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
                           type: string
+                        undoing:
+                          description: Merge commits of pull requests into other branches
+                            that have brought changes of the revision's branch, and
+                            may not have kept them.
+                          items:
+                            maxLength: 64
+                            pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
+                            type: string
+                          maxItems: 256
+                          type: array
                       required:
                       - since
                       - base
