@@ -10,6 +10,7 @@ applications: []
 
 # tier: Local, Integration, SystemTest, UAT, or Production. spec: any other field of an Environment's spec.
 # Without spec.promotesFrom, releases come from the environments of the next lower tier in this list.
+# formerNamespaces: where the deployer keeps its rights after a target has moved; see docs/renaming-and-moving.md.
 environments: []
 # - {name: integration, tier: Integration}
 # - {name: production, tier: Production, spec: {changeControl: {normal: {approvals: [{role: cab}]}}}}

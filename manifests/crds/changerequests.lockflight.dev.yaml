@@ -466,6 +466,40 @@ spec:
                 x-kubernetes-list-map-keys:
                 - stack
                 x-kubernetes-list-type: map
+              removal:
+                description: 'For action Remove: what happens instead of uninstalling what runs. A change and its promotion
+                  have the same.'
+                properties:
+                  keepRunning:
+                    description: 'true: hands the application over. Nothing is deleted, and Lockflight no longer manages
+                      it.'
+                    enum:
+                    - true
+                    type: boolean
+                  leftIn:
+                    description: Uninstalls only the copy that was left behind in this namespace, as status.leftBehind
+                      of the Environment names it.
+                    maxLength: 127
+                    pattern: ^([-a-z0-9]+/)?[-a-z0-9]+$
+                    type: string
+                  writers:
+                    description: Lines that the platform team may then add to the annotation lockflight.dev/guard-writers
+                      of the namespace, for the next deployer. Adding them is no unauthorized change.
+                    items:
+                      maxLength: 1024
+                      pattern: ^\S+ \S+ \S+$
+                      type: string
+                    maxItems: 8
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: set
+                type: object
+                x-kubernetes-validations:
+                - message: set either keepRunning or leftIn
+                  rule: has(self.keepRunning) != has(self.leftIn)
+                - fieldPath: .writers
+                  message: writers is only allowed with keepRunning
+                  rule: '!has(self.writers) || has(self.keepRunning)'
               replaces:
                 description: 'For type Normal: asks that the release take a candidate''s place after the cut-off.'
                 properties:
@@ -719,6 +753,12 @@ spec:
             - fieldPath: .action
               message: 'action cannot be changed: create another change'
               rule: has(self.action) == has(oldSelf.action) && (!has(self.action) || self.action == oldSelf.action)
+            - fieldPath: .removal
+              message: 'removal cannot be changed: create another change'
+              rule: has(self.removal) == has(oldSelf.removal) && (!has(self.removal) || self.removal == oldSelf.removal)
+            - fieldPath: .removal
+              message: removal is only allowed with action Remove
+              rule: '!has(self.removal) || (has(self.action) && self.action == ''Remove'')'
             - fieldPath: .action
               message: Remove needs releaseRef and type Normal or Emergency
               rule: '!has(self.action) || self.action != ''Remove'' || (has(self.releaseRef) && self.type != ''Standard'')'
@@ -1419,6 +1459,7 @@ spec:
                           - BackedOut
                           - RolledBack
                           - Removed
+                          - HandedOver
                           - SignOffRejected
                           - SignOffDeferred
                           - SignOffWithdrawn

@@ -1800,6 +1800,14 @@ spec:
                     minLength: 1
                     pattern: ^(\{application\}|[a-z0-9])(-*(\{application\}|[a-z0-9]))*$
                     type: string
+                  namespaces:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    description: By application, a namespace that does not follow that pattern, such as after a renaming.
+                    maxProperties: 256
+                    type: object
                   pauseBetweenClusters:
                     description: Time between the end of the verification in one of clusters and the start in the next.
                     maxLength: 24
@@ -2765,6 +2773,158 @@ spec:
                   type: object
                 maxItems: 64
                 type: array
+              leftBehind:
+                description: Copies that are still installed in a namespace or cluster from which their target has moved.
+                items:
+                  description: The release of one application that is running in this environment.
+                  properties:
+                    adopted:
+                      description: 'true: the release was adopted as it ran, and not tested.'
+                      type: boolean
+                    application:
+                      description: Name of the application.
+                      maxLength: 253
+                      type: string
+                    components:
+                      description: 'In state Mixed, after a failure: what runs of each component. The other fields then
+                        describe the last complete deployment.'
+                      items:
+                        description: The deployed revision of one Helm release.
+                        properties:
+                          adopted:
+                            description: 'true: the Release was adopted as it ran, and not tested.'
+                            type: boolean
+                          digest:
+                            description: Digest of that Release. Absent if it was deleted.
+                            maxLength: 71
+                            pattern: ^sha256:[0-9a-f]{64}$
+                            type: string
+                          helmRelease:
+                            description: Name of the Helm release.
+                            maxLength: 253
+                            type: string
+                          plan:
+                            description: First 40 characters of the digest of the plan that deployed it.
+                            maxLength: 253
+                            type: string
+                          promotionUID:
+                            description: UID of the Promotion that deployed it first.
+                            maxLength: 64
+                            type: string
+                          release:
+                            description: The Release that it belongs to. Absent if that was deleted.
+                            maxLength: 253
+                            type: string
+                          releaseDigest:
+                            description: First 40 characters of the release digest.
+                            maxLength: 253
+                            type: string
+                          revision:
+                            description: The deployed revision.
+                            format: int64
+                            type: integer
+                          verified:
+                            description: Whether that deployment was verified.
+                            type: boolean
+                          verifiedAt:
+                            description: If so, when the Release was last verified here.
+                            format: date-time
+                            pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                            type: string
+                          version:
+                            description: Version of that Release.
+                            maxLength: 253
+                            type: string
+                        required:
+                        - helmRelease
+                        - revision
+                        - version
+                        - releaseDigest
+                        - plan
+                        - promotionUID
+                        - verified
+                        type: object
+                      maxItems: 32
+                      type: array
+                    deployedAt:
+                      description: When Helm had deployed it.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    digest:
+                      description: Digest of the Release.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    namespace:
+                      description: Target namespace.
+                      maxLength: 253
+                      type: string
+                    planDigest:
+                      description: Digest of the deployed plan. After a back-out to a deployment whose Promotion was deleted,
+                        only its first 40 digits are known, and zeros follow.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    promotion:
+                      description: Name of the Promotion that deployed it.
+                      maxLength: 253
+                      type: string
+                    promotionUID:
+                      description: UID of the Promotion that deployed it.
+                      maxLength: 64
+                      type: string
+                    release:
+                      description: Name of the running Release.
+                      maxLength: 253
+                      type: string
+                    revisions:
+                      description: Latest Helm revisions created by Lockflight. Later revisions were created by somebody
+                        else.
+                      items:
+                        description: A revision of a Helm release.
+                        properties:
+                          helmRelease:
+                            description: Name of the Helm release.
+                            maxLength: 253
+                            type: string
+                          revision:
+                            description: Revision number.
+                            format: int64
+                            type: integer
+                        required:
+                        - helmRelease
+                        - revision
+                        type: object
+                      maxItems: 32
+                      type: array
+                    state:
+                      description: Phase of that Promotion, Mixed, or PartlyRemoved.
+                      maxLength: 32
+                      type: string
+                    verifiedAt:
+                      description: When all verifications had passed.
+                      format: date-time
+                      pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
+                      type: string
+                    version:
+                      description: Version of the Release.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - application
+                  - namespace
+                  - release
+                  - version
+                  - digest
+                  - planDigest
+                  - promotionUID
+                  - promotion
+                  - state
+                  - deployedAt
+                  type: object
+                maxItems: 256
+                type: array
               metricsServers:
                 description: 'In a baseline: the values metricsServers of the operator''s chart, if any.'
                 items:
@@ -2887,7 +3047,8 @@ spec:
                 maxItems: 64
                 type: array
               removedTargets:
-                description: Applications that were removed, as long as promotions exist that had deployed them.
+                description: Applications that were handed over, and those that were uninstalled, as long as promotions
+                  exist that had deployed them.
                 items:
                   description: An application that a promotion has removed from a target.
                   properties:
@@ -2895,6 +3056,26 @@ spec:
                       description: Name of the application.
                       maxLength: 253
                       type: string
+                    keptRunning:
+                      description: 'If it was handed over: the revisions that ran then, unless another application has
+                        them now.'
+                      items:
+                        description: A revision of a Helm release.
+                        properties:
+                          helmRelease:
+                            description: Name of the Helm release.
+                            maxLength: 253
+                            type: string
+                          revision:
+                            description: Revision number.
+                            format: int64
+                            type: integer
+                        required:
+                        - helmRelease
+                        - revision
+                        type: object
+                      maxItems: 32
+                      type: array
                     namespace:
                       description: Target namespace.
                       maxLength: 253
@@ -2908,6 +3089,16 @@ spec:
                       format: date-time
                       pattern: ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$
                       type: string
+                    writers:
+                      description: The writers that were named when it was handed over.
+                      items:
+                        maxLength: 1024
+                        pattern: ^\S+ \S+ \S+$
+                        type: string
+                      maxItems: 8
+                      minItems: 1
+                      type: array
+                      x-kubernetes-list-type: set
                   required:
                   - application
                   - namespace

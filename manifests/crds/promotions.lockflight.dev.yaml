@@ -153,6 +153,40 @@ spec:
                 required:
                 - name
                 type: object
+              removal:
+                description: 'For action Remove: what happens instead of uninstalling what runs. A change and its promotion
+                  have the same.'
+                properties:
+                  keepRunning:
+                    description: 'true: hands the application over. Nothing is deleted, and Lockflight no longer manages
+                      it.'
+                    enum:
+                    - true
+                    type: boolean
+                  leftIn:
+                    description: Uninstalls only the copy that was left behind in this namespace, as status.leftBehind
+                      of the Environment names it.
+                    maxLength: 127
+                    pattern: ^([-a-z0-9]+/)?[-a-z0-9]+$
+                    type: string
+                  writers:
+                    description: Lines that the platform team may then add to the annotation lockflight.dev/guard-writers
+                      of the namespace, for the next deployer. Adding them is no unauthorized change.
+                    items:
+                      maxLength: 1024
+                      pattern: ^\S+ \S+ \S+$
+                      type: string
+                    maxItems: 8
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: set
+                type: object
+                x-kubernetes-validations:
+                - message: set either keepRunning or leftIn
+                  rule: has(self.keepRunning) != has(self.leftIn)
+                - fieldPath: .writers
+                  message: writers is only allowed with keepRunning
+                  rule: '!has(self.writers) || has(self.keepRunning)'
             required:
             - releaseRef
             - environmentRef
@@ -175,6 +209,12 @@ spec:
             - fieldPath: .reason
               message: 'reason of a promotion cannot be changed: create another promotion'
               rule: has(self.reason) == has(oldSelf.reason) && (!has(self.reason) || self.reason == oldSelf.reason)
+            - fieldPath: .removal
+              message: 'removal of a promotion cannot be changed: create another promotion'
+              rule: has(self.removal) == has(oldSelf.removal) && (!has(self.removal) || self.removal == oldSelf.removal)
+            - fieldPath: .removal
+              message: removal is only allowed with action Remove
+              rule: '!has(self.removal) || (has(self.action) && self.action == ''Remove'')'
             - fieldPath: .abort
               message: 'an aborted promotion cannot be resumed: create another one'
               rule: '!(has(oldSelf.abort) && oldSelf.abort) || (has(self.abort) && self.abort)'

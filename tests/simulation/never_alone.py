@@ -78,6 +78,7 @@ NEVER_ALONE = {
         AccessLadder="AccessAboveUpstream OperationsMayRelease ProgramNotDeclared",
     ),
     "Only production has a watch period, and nothing comes after it.": _of(Order="UnhealthyUpstream"),
+    "No application leaves, and no target moves.": _of(Binding="NoLongerManaged TargetMoved"),
     "No action makes this mistake.": _of(
         Binding="ClaimedByOtherApplication ClusterNotListed NotCanonical ReleaseTampered",
         Requires="RequiredByDependent",

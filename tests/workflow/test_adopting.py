@@ -49,9 +49,11 @@ async def test_the_helm_release_of_another_application_is_never_adopted(fake: Fa
     await fake.release("1.0.0", name="shop-1", application="shop", components=[
         {"name": "api", "releaseName": "billing", "chart": fake.chart()}
     ])  # fmt: skip
+    await fake.promote("shop-1", "integration")
+    await fake.settle()
     kept = await adopted(fake)
     assert await fake.gate(kept, "Binding") == "ClaimedByOtherApplication"
-    assert status(fake) == [(3, "deployed")]
+    assert status(fake) == [(3, "superseded"), (4, "deployed")]
 
 
 async def test_a_failed_adoption_leaves_the_helm_release(fake: FakeWorld) -> None:

@@ -26,11 +26,21 @@ what the charts of its applications need. */}}
 {{- $stack := required "stack: name the stack" .Values.stack }}
 {{- $seen := dict }}
 {{- range $env := .Values.environments }}
-{{- if has $.Values.cluster (dig "spec" "target" "clusters" (list (dig "spec" "target" "cluster" "" $env)) $env) }}
 {{- $pattern := dig "spec" "target" "namespace" (printf "{application}-%s" $env.name) $env }}
 {{- $applications := $.Values.applications | default (list $stack) }}
+{{- $namespaces := list }}
+{{- $residents := dict }}
+{{- if has $.Values.cluster (dig "spec" "target" "clusters" (list (dig "spec" "target" "cluster" "" $env)) $env) }}
 {{- range $app := $applications }}
-{{- $namespace := replace "{application}" $app $pattern }}
+{{- $namespace := dig "spec" "target" "namespaces" $app (replace "{application}" $app $pattern) $env }}
+{{- $namespaces = append $namespaces $namespace }}
+{{- $_ := set $residents $namespace (append (dig $namespace list $residents) $app) }}
+{{- end }}
+{{- end }}
+{{- range $address := $env.formerNamespaces }}
+{{- if eq (dir $address) ($.Values.cluster | default ".") }}{{ $namespaces = append $namespaces (base $address) }}{{ end }}
+{{- end }}
+{{- range $namespace := $namespaces }}
 {{- if gt (len $namespace) 63 }}
 {{- fail (printf "namespace %s has more than 63 characters: set spec.target.namespace of environment %s" $namespace $env.name) }}
 {{- end }}
@@ -49,7 +59,7 @@ what the charts of its applications need. */}}
   tool: {{ include "stack.tool" (dict "deployer" (dig "spec" "deployer" dict $env) "cluster" $.Values.cluster) }}
 {{- $needs := list }}
 {{- if $.Values.needs }}
-{{- $here := contains "{application}" $pattern | ternary (list $app) $applications }}
+{{- $here := dig $namespace $applications $residents }}
 {{- $needs = include "stack.needs" (dict "root" $ "environment" $env.name "applications" $here) | fromJsonArray }}
 {{- range $field := list "rules" "clusterRules" "guardWriters" }}
   {{ $field }}: {{ include "stack.union" (dict "of" $needs "field" $field) }}
@@ -58,7 +68,6 @@ what the charts of its applications need. */}}
 {{- end }}
 {{- range $field, $value := include "stack.allowed" (prepend $needs (dig "spec" "target" dict $env)) | fromJson }}
   {{ $field }}: {{ toJson $value }}
-{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -414,6 +414,23 @@ spec:
           )
         )
       )
+  - name: records
+    expression: |-
+      'sh.helm.release.v1.'
+      + (request.operation == 'DELETE' ? oldObject : object).metadata.?labels.?name.orValue('')
+  - name: namedRecord
+    expression: |-
+      variables.what == 'secrets'
+      && size(variables.malformed) == 0
+      && variables.lines.exists(l,
+        l.split(' ')[0] in variables.me
+        && variables.operation in l.split(' ')[1].split(',')
+        && variables.records in l.split(' ')[2].split(',')
+      )
+      && [request.operation == 'DELETE' ? oldObject : object].all(o,
+        o.metadata.name == variables.records + '.v' + o.metadata.labels.?version.orValue('')
+        && o.metadata.labels.?version.orValue('').matches('^[0-9]+$')
+      )
   - name: until
     expression: |-
       variables.annotations[?'lockflight.dev/break-glass-until'].orValue('')
@@ -525,7 +542,11 @@ spec:
     message: refused by lockflight-guard
     reason: Forbidden
   - expression: |-
-      variables.what != 'secrets' || !variables.secretType || variables.deployer || variables.collector
+      variables.what != 'secrets'
+      || !variables.secretType
+      || variables.deployer
+      || variables.collector
+      || variables.namedRecord
     messageExpression: |-
       'Secrets with Helm revisions record what is deployed, so only the deployer can write them in namespace '
       + variables.place
@@ -539,6 +560,7 @@ spec:
       || variables.controller
       || variables.eviction
       || variables.abortsCanary
+      || variables.namedRecord
       || variables.named
       || variables.glassBroken
       || variables.routine && variables.onCall

@@ -28,7 +28,7 @@ spec:
   validations:
   - expression: 'false'
     messageExpression: |-
-      'sha256:46e41b2b867cd49fb5bb16bf95b11295e0b62b382e4b33b2e784315e12c694dd '
+      'sha256:49fe786274ef9b7298ac01feb234eaaa4635f7c68a6f7c2bc5ec7df6ac93330d '
       + object.metadata.?annotations.orValue({})[?'lockflight.dev/static-policies'].orValue('none')
     message: refused by lockflight-static
     reason: Forbidden

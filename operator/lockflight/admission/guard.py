@@ -206,6 +206,19 @@ VARIABLES = {
         "size(variables.malformed) == 0 && variables.lines.exists(l, l.split(' ')[0] in variables.me && "
         f"[l.substring(l.indexOf(' ') + 1)].exists(r, {_MATCHES}))"
     ),
+    # Helm finds the records of a release by this label, and their names must not get in the way of another's.
+    "records": (
+        "'sh.helm.release.v1.' + "
+        "(request.operation == 'DELETE' ? oldObject : object).metadata.?labels.?name.orValue('')"
+    ),
+    "namedRecord": (
+        "variables.what == 'secrets' && size(variables.malformed) == 0 && variables.lines.exists(l, "
+        "l.split(' ')[0] in variables.me && variables.operation in l.split(' ')[1].split(',') && "
+        "variables.records in l.split(' ')[2].split(',')) && "
+        "[request.operation == 'DELETE' ? oldObject : object].all(o, "
+        "o.metadata.name == variables.records + '.v' + o.metadata.labels.?version.orValue('') && "
+        "o.metadata.labels.?version.orValue('').matches('^[0-9]+$'))"
+    ),
     "until": f"variables.annotations[?{literal(BREAK_GLASS_UNTIL_ANNOTATION)}].orValue('')",
     "times": _TIMES,
     # An update that clears managedFields would hide when it was made. A Scale never has managedFields.
@@ -318,7 +331,8 @@ _ONE_PURPOSE = Check(
 )
 
 _RECORDS = Check(
-    "variables.what != 'secrets' || !variables.secretType || variables.deployer || variables.collector",
+    "variables.what != 'secrets' || !variables.secretType || variables.deployer || variables.collector || "
+    "variables.namedRecord",
     "'Secrets with Helm revisions record what is deployed, so only the deployer can write them in namespace ' + "
     "variables.place + ': to deploy or roll back a release, use "
     "lockflight -n STACK promote RELEASE --env ENVIRONMENT'",
@@ -327,7 +341,7 @@ _RECORDS = Check(
 
 _WRITERS = Check(
     "variables.deployer || variables.tool || variables.access || variables.controller || variables.eviction || "
-    "variables.abortsCanary || "
+    "variables.abortsCanary || variables.namedRecord || "
     "variables.named || variables.glassBroken || variables.routine && variables.onCall || "
     "request.resource.group == 'rbac.authorization.k8s.io' && "
     + has_permission("bind", "targetnamespaces", "variables.place"),

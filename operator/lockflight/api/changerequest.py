@@ -56,7 +56,7 @@ from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertReq
 from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, EarlierEvents, ReplacedFailure
 from lockflight.api.history import ChangeHistory, ChangeTrain
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
-from lockflight.api.removals import Removals
+from lockflight.api.removals import RemovalOptions, Removals
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
 from lockflight.api.routes import Replacement, RouteStatus
@@ -282,6 +282,12 @@ class ChangeRequestSpec(Schema):
             "type",
         ),
         fixed("action", "action cannot be changed: create another change"),
+        fixed("removal", "removal cannot be changed: create another change"),
+        Cel(
+            "!has(self.removal) || (has(self.action) && self.action == 'Remove')",
+            "removal is only allowed with action Remove",
+            "removal",
+        ),
         Cel(
             "!has(self.action) || self.action != 'Remove' || (has(self.releaseRef) && self.type != 'Standard')",
             "Remove needs releaseRef and type Normal or Emergency",
@@ -338,6 +344,7 @@ class ChangeRequestSpec(Schema):
         description="Deploy also covers the rollback. Remove uninstalls the release from its environments. Default "
         "Deploy.",
     )
+    removal: RemovalOptions | None = None
     releases: (
         Annotated[tuple[StackRelease, ...], Field(min_length=1, max_length=16, json_schema_extra=keyed("stack"))] | None
     ) = Field(None, description="For a bulk change in the operator's namespace: the release to deploy in each stack.")
@@ -402,6 +409,16 @@ class ChangeRequestSpec(Schema):
     def removes(self) -> bool:
         """Whether the change removes its release."""
         return self.action == "Remove"
+
+    @property
+    def hands_over(self) -> bool:
+        """Whether it is a removal that keeps everything running."""
+        return self.removal is not None and bool(self.removal.keep_running)
+
+    @property
+    def left_in(self) -> str | None:
+        """The namespace of the copy that it removes, if it leaves the application's target alone."""
+        return self.removal.left_in if self.removal is not None else None
 
     @property
     def release(self) -> str:

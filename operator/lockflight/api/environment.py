@@ -1,9 +1,9 @@
 """Environment: where releases are deployed, and the requirements for entering and leaving it."""
 
 from enum import StrEnum
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, Literal, NamedTuple, Self
 
-from pydantic import ConfigDict, Field
+from pydantic import ConfigDict, Field, PrivateAttr
 
 from lockflight.api import legacy, reasons
 from lockflight.api.add_ons import FurtherNamespace, Resource, RoleName
@@ -57,6 +57,7 @@ from lockflight.api.governance import Governance, RuleStatus
 from lockflight.api.health import TargetHealth
 from lockflight.api.identities import Identities
 from lockflight.api.in_force import Versioned
+from lockflight.api.removals import RemovalOptions, Writers
 from lockflight.api.reviews import RepositoryUrl, Reviews
 from lockflight.api.routes import RouteRules
 from lockflight.api.routine import MAX_SCALED, ScaledWorkload
@@ -134,6 +135,11 @@ class Target(Schema):
         description="Namespace for each application. {application} is the only placeholder. Default: "
         "{application}-{environment}.",
     )
+    namespaces: (
+        Annotated[dict[str, Annotated[str, Field(pattern=LABEL, max_length=63)]], Field(max_length=256)] | None
+    ) = Field(
+        None, description="By application, a namespace that does not follow that pattern, such as after a renaming."
+    )
     cluster: Label | None = Field(
         None,
         description="Cluster that contains the namespaces: the name of a Cluster in the operator's namespace. Setting "
@@ -162,6 +168,10 @@ class Target(Schema):
         description="Roles with wildcards that charts may contain and bind, for cluster add-ons: ClusterRole/NAME or "
         "Role/NAME. They can grant anything. Default: none.",
     )
+
+    def pattern_for(self, application: str) -> str | None:
+        """The namespace of an application, which may have the placeholder; None for the default."""
+        return (self.namespaces or {}).get(application, self.namespace)
 
 
 Registry = Annotated[str, Field(pattern=r"^[-.a-zA-Z0-9]+(:[0-9]{1,5})?(/[-._a-z0-9]+)*$", max_length=256)]
@@ -626,6 +636,10 @@ class RemovedTarget(Schema):
     namespace: ObjectName = Field(description="Target namespace.")
     removed_at: Time = Field(description="When the removal began.")
     promotion_uid: Uid = Field(alias="promotionUID", description="UID of the Promotion that removed it.")
+    kept_running: Annotated[tuple[HelmRevision, ...], Field(max_length=32)] | None = Field(
+        None, description="If it was handed over: the revisions that ran then, unless another application has them now."
+    )
+    writers: Writers | None = Field(None, description="The writers that were named when it was handed over.")
 
 
 class UnreachableCluster(Schema):
@@ -659,7 +673,12 @@ class EnvironmentStatus(RuleStatus):
         description="After a restore: applications of which it is not known what runs, until their next promotion.",
     )
     removed_targets: Annotated[tuple[RemovedTarget, ...], Field(max_length=256)] | None = Field(
-        None, description="Applications that were removed, as long as promotions exist that had deployed them."
+        None,
+        description="Applications that were handed over, and those that were uninstalled, as long as promotions exist "
+        "that had deployed them.",
+    )
+    left_behind: Annotated[tuple[TargetStatus, ...], Field(max_length=256)] | None = Field(
+        None, description="Copies that are still installed in a namespace or cluster from which their target has moved."
     )
     unreachable_clusters: Annotated[tuple[UnreachableCluster, ...], Field(max_length=64)] = Field(
         (), description="Its clusters that cannot be used now, for people who may not read the Cluster objects."
@@ -709,6 +728,14 @@ class EnvironmentStatus(RuleStatus):
     )
 
 
+class _FormerPlace(NamedTuple):
+    """Where an application is installed, although the spec names another place."""
+
+    application: str
+    address: str
+    is_copy: bool
+
+
 class Environment(Versioned):
     """An environment of a stack. In the operator's namespace: the baseline for all environments of its tier."""
 
@@ -731,6 +758,8 @@ class Environment(Versioned):
     spec: EnvironmentSpec
     status: EnvironmentStatus = EnvironmentStatus.model_construct()
 
+    _former: _FormerPlace | None = PrivateAttr(None)
+
     @staticmethod
     def _spec_in_force(approved: EnvironmentSpec, written: EnvironmentSpec, /) -> EnvironmentSpec:
         """A hold counts at once."""
@@ -745,28 +774,40 @@ class Environment(Versioned):
 
     def target_namespace(self: Self, application: str) -> str:
         """The address of the namespace in which this environment runs ``application``: see api.address."""
+        if (former := self._former) is not None and former.application == application:
+            return former.address
         target = self.spec.target
-        pattern = (target.namespace if target else None) or "{application}-" + self.metadata.name
+        pattern = (target.pattern_for(application) if target else None) or "{application}-" + self.metadata.name
         return address_of(self.cluster, pattern.replace("{application}", application))
 
     @property
     def cluster(self) -> str:
         """The Cluster in which its releases run; empty for the hub. For ``clusters``, the one that ``in_cluster``
         selected, or the first."""
+        if (former := self._former) is not None:
+            return cluster_of(former.address)
         target = self.spec.target
         return (target.cluster or next(iter(target.clusters), "")) if target else ""
 
     @property
     def clusters(self) -> tuple[str, ...]:
         """The Clusters in which its releases run, if it lists several."""
-        return self.spec.target.clusters if self.spec.target else ()
+        listed = self.spec.target.clusters if self.spec.target else ()
+        return () if listed and self._former is not None and self._former.is_copy else listed
 
     def in_cluster(self: Self, cluster: str) -> Self:
         """The environment as it concerns one of ``clusters``; unchanged if it does not list several."""
         target = self.spec.target
-        if target is None or not target.clusters:
+        if target is None or not self.clusters:
             return self
-        return self.with_fields(spec=self.spec.with_fields(target=target.with_fields(cluster=cluster)))
+        return self._at(None).with_fields(spec=self.spec.with_fields(target=target.with_fields(cluster=cluster)))
+
+    def _at(self: Self, former: _FormerPlace | None) -> Self:
+        if former == self._former:
+            return self
+        view = self.model_copy()
+        view._former = former  # noqa: SLF001
+        return view
 
     def in_all_clusters(self: Self) -> Self:
         """The environment as it is stored: undoes ``in_cluster``."""
@@ -780,8 +821,40 @@ class Environment(Versioned):
         return tuple(map(self.in_cluster, self.clusters)) or (self,)
 
     def in_cluster_of(self: Self, row: TargetStatus | DriftStatus) -> Self:
-        """The environment as it concerns the cluster that a row of its status is about."""
-        return self.in_cluster(cluster_of(row.namespace))
+        """The environment as it concerns the place that a row of its status is about, even if the target has moved."""
+        former = _FormerPlace(row.application, row.namespace, is_copy=False) if self.has_moved(row) else None
+        return self.in_cluster(cluster_of(row.namespace))._at(former)  # noqa: SLF001
+
+    def for_removal(self: Self, application: str, options: RemovalOptions | None) -> Self:
+        """The environment as it concerns a removal, which acts where the application is installed."""
+        if options is not None and options.left_in:
+            return self._at(_FormerPlace(application, options.left_in, is_copy=True))
+        row = self.moving_from(application)
+        return self if row is None else self.in_cluster_of(row)
+
+    def has_moved(self: Self, row: TargetStatus | DriftStatus) -> bool:
+        """Whether the spec no longer names the place that a row of its status is about."""
+        stored, cluster = self._at(None), cluster_of(row.namespace)
+        return (
+            not stored.deploys_to(cluster)
+            or stored.in_cluster(cluster).target_namespace(row.application) != row.namespace
+        )
+
+    def moving_from(self: Self, application: str) -> TargetStatus | None:
+        """What runs of ``application``, if its next deployment to the selected cluster goes to another place."""
+        row = self.target_of(application)
+        return row if row is not None and row.namespace != self.target_namespace(application) else None
+
+    @property
+    def installed(self) -> tuple[TargetStatus, ...]:
+        """What runs in all clusters, and the copies that were left behind."""
+        return *self.status.targets, *(self.status.left_behind or ())
+
+    def handovers_in(self: Self, namespace: str) -> tuple[RemovedTarget, ...]:
+        """The applications that were handed over at this address."""
+        return tuple(
+            each for each in self.status.removed_targets or () if each.kept_running and each.namespace == namespace
+        )
 
     def deploys_to(self: Self, cluster: str) -> bool:
         """Whether its releases run in ``cluster``, which is empty for the hub."""

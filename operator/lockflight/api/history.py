@@ -25,6 +25,7 @@ class EventType(StrEnum):
     BACKED_OUT = "BackedOut"
     ROLLED_BACK = "RolledBack"
     REMOVED = "Removed"
+    HANDED_OVER = "HandedOver"
     SIGN_OFF_REJECTED = "SignOffRejected"
     SIGN_OFF_DEFERRED = "SignOffDeferred"
     SIGN_OFF_WITHDRAWN = "SignOffWithdrawn"

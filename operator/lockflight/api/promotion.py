@@ -42,7 +42,7 @@ from lockflight.api.deployer import ToolStatus
 from lockflight.api.failure_log import FailureLog
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
-from lockflight.api.removals import MAX_GENERATED, GeneratedKeys, Removals
+from lockflight.api.removals import MAX_GENERATED, GeneratedKeys, RemovalOptions, Removals
 from lockflight.api.replacing import MAX_REPLACED, KeptField, KindAndName
 from lockflight.api.restored import Restorable
 from lockflight.api.routes import RouteStatus
@@ -110,7 +110,12 @@ class PromotionSpec(Schema):
     model_config = rules(
         *(
             fixed(f, f"{f} of a promotion cannot be changed: create another promotion")
-            for f in ("releaseRef", "environmentRef", "changeRequestRef", "action", "reason")
+            for f in ("releaseRef", "environmentRef", "changeRequestRef", "action", "reason", "removal")
+        ),
+        Cel(
+            "!has(self.removal) || (has(self.action) && self.action == 'Remove')",
+            "removal is only allowed with action Remove",
+            "removal",
         ),
         Cel(
             "!(has(oldSelf.abort) && oldSelf.abort) || (has(self.abort) && self.abort)",
@@ -135,6 +140,17 @@ class PromotionSpec(Schema):
     reason: Text | None = Field(
         None, description="Why its creator asks for it, such as for a rollback. Sealed in the audit trail."
     )
+    removal: RemovalOptions | None = None
+
+    @property
+    def hands_over(self) -> bool:
+        """Whether it is a removal that keeps everything running."""
+        return self.removal is not None and bool(self.removal.keep_running)
+
+    @property
+    def left_in(self) -> str | None:
+        """The namespace of the copy that it removes, if it leaves the application's target alone."""
+        return self.removal.left_in if self.removal is not None else None
 
 
 class Outcome(StrEnum):

@@ -123,6 +123,8 @@ STARTING_POINT_LOST = "StartingPointLost"
 IMMUTABLE_FIELD = "ImmutableField"
 DELETES_DATA = "DeletesData"
 CLAIMED_BY_OTHER_APPLICATION = "ClaimedByOtherApplication"
+NO_LONGER_MANAGED = "NoLongerManaged"
+TARGET_MOVED = "TargetMoved"
 
 ENVIRONMENT_INVALID = "EnvironmentInvalid"
 QUERY_INVALID = "QueryInvalid"
@@ -491,6 +493,9 @@ CANARY_PAUSED = "CanaryPaused"
 PODS_NOT_READY = "PodsNotReady"
 PROMOTION_DELETED = "PromotionDeleted"
 REMOVAL_FAILED = "RemovalFailed"
+LEFT_BEHIND = "LeftBehind"
+COPY_REMAINS = "CopyRemains"
+NOTHING_LEFT_BEHIND = "NothingLeftBehind"
 VERIFICATION_REPEATED = "VerificationRepeated"
 
 # Findings of lockflight upgrade check

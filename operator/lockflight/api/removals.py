@@ -1,11 +1,12 @@
 """What a promotion or its rollback removes, and the permission to delete data."""
 
+from collections.abc import Mapping
 from enum import StrEnum
-from typing import Annotated, Final
+from typing import Annotated, Any, Final, Literal
 
 from pydantic import Field
 
-from lockflight.api.common import Schema
+from lockflight.api.common import SET, Cel, Schema, rules
 
 MAX_DELETE_DATA: Final = 256
 """Some charts have more than a hundred CRDs."""
@@ -69,3 +70,42 @@ class GeneratedKeys(Schema):
 
 
 Removals = Annotated[tuple[Removal, ...], Field(max_length=MAX_DELETE_DATA + MAX_HARMLESS)]
+
+
+Writers = Annotated[
+    tuple[Annotated[str, Field(pattern=r"^\S+ \S+ \S+$", max_length=1024)], ...],
+    Field(min_length=1, max_length=8, json_schema_extra=SET),
+]
+
+
+class RemovalOptions(Schema):
+    """For action Remove: what happens instead of uninstalling what runs. A change and its promotion have the same."""
+
+    model_config = rules(
+        Cel("has(self.keepRunning) != has(self.leftIn)", "set either keepRunning or leftIn"),
+        Cel("!has(self.writers) || has(self.keepRunning)", "writers is only allowed with keepRunning", "writers"),
+    )
+
+    keep_running: Literal[True] | None = Field(
+        None, description="true: hands the application over. Nothing is deleted, and Lockflight no longer manages it."
+    )
+    writers: Writers | None = Field(
+        None,
+        description="Lines that the platform team may then add to the annotation lockflight.dev/guard-writers of the "
+        "namespace, for the next deployer. Adding them is no unauthorized change.",
+    )
+    left_in: Annotated[str, Field(pattern=r"^([-a-z0-9]+/)?[-a-z0-9]+$", max_length=127)] | None = Field(
+        None,
+        description="Uninstalls only the copy that was left behind in this namespace, as status.leftBehind of the "
+        "Environment names it.",
+    )
+
+
+UNINSTALL: Final = RemovalOptions()
+"""What a removal does without options."""
+
+
+def recorded_options(facts: Mapping[str, Any]) -> RemovalOptions:
+    """The options of a removal, from the facts of an audit record about its promotion."""
+    recorded = facts.get("removal") or {}
+    return RemovalOptions.model_construct(keep_running=recorded.get("keepRunning"), left_in=recorded.get("leftIn"))

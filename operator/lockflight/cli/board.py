@@ -28,6 +28,7 @@ from lockflight.cli.options import root_option
 from lockflight.insight.views.board import Stack, archive_problems, by_name, stacks
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.environments.health_text import describe_health
+from lockflight.policy.environments.places import describe_left_behind
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.internal_errors import internal_error_of
 
@@ -131,6 +132,8 @@ def show_stacks(app: App, root: str, *, all_namespaces: bool, by_cluster: bool =
         if not is_one_stack:
             output.heading(stack.name)
         _show_board(app, stack, root)
+        for text in (text for each in stack.environments for text in describe_left_behind(each)):
+            output.line(f"! {text}")
     note_missing_operator(app, root)
 
 

@@ -136,7 +136,9 @@ class Server:
 
     def create(self, kind: Kind, namespace: str, body: Manifest) -> Manifest:
         """Create an object. Raises AlreadyExistsError."""
-        return self._call("POST", _path(kind, namespace) + _MANAGER, body)
+        # Older CRDs would drop these options, and everything would be uninstalled.
+        strict = "&fieldValidation=Strict" if "removal" in body.get("spec", ()) else ""
+        return self._call("POST", _path(kind, namespace) + _MANAGER + strict, body)
 
     def merge(self, kind: Kind, namespace: str, name: str, patch: Mapping[str, Any]) -> Manifest:
         """Apply a merge patch (RFC 7386)."""

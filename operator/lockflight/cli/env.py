@@ -18,6 +18,7 @@ from lockflight.cli.rights import RoleHolders
 from lockflight.cli.stack_objects import read_stack
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.rule import changed_settings, describe_versions
+from lockflight.policy.environments.places import describe_left_behind
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
 from lockflight.policy.forecast.outlook import Outlook
 from lockflight.policy.promotion.decision import sign_offs
@@ -58,6 +59,8 @@ def show(app: App, *, environment: str, release: str | None, root: str) -> None:
         if rule is not None and (versions := describe_versions(rule)):
             name = f"{rule.kind} {rule.metadata.namespace}/{rule.metadata.name}"
             output.note(f"{name}: {versions}. The edit: {'; '.join(map(str, changed_settings(rule)))}")
+    for text in describe_left_behind(own):
+        output.note(f"! {text}")
     if app.as_data:
         content = {"environment": environment, "tier": effective.spec.tier.value, "inputs": inputs, "outputs": outputs}
         output.show_data(

@@ -1,22 +1,28 @@
 """``rollback`` and ``remove``: roll back or remove an application, and create a change if one is required."""
 
+import re
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import click
+from pydantic import ValidationError
 
+from lockflight.admission.writers import FORBIDDEN, LINE
 from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST, PROMOTION
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.api.removals import RemovalOptions
 from lockflight.cli import output
 from lockflight.cli.app import App, command_options, pass_app
 from lockflight.cli.commands import Command
 from lockflight.cli.objects import get, parse
 from lockflight.cli.options import confirm, environment_option, yes_option
 from lockflight.cli.promote import ensure_promotion, note_next_step
+from lockflight.operations.objects import invalid
 from lockflight.operations.rollbacks import RollbackRequest as RollbackRequest
-from lockflight.operations.rollbacks import covering_change, ensure_change, refuse_closed_way
+from lockflight.operations.rollbacks import copy_in, covering_change, ensure_change, refuse_closed_way
 from lockflight.operations.rollbacks import ran_before as ran_before
 from lockflight.operations.rollbacks import runs_there as runs_there
 from lockflight.policy.changes.routine import scaled_by_hand_in
@@ -83,15 +89,48 @@ def rollback(
 
 @click.command(cls=Command)
 @_common
+@click.option("--keep-running", is_flag=True, help="Delete nothing: hand it over to another deployer or another name.")
+@click.option(
+    "--writer",
+    "writers",
+    multiple=True,
+    metavar="LINE",
+    help="With --keep-running: a line that the guard of its namespace may get for the next deployer; repeat.",
+)
+@click.option(
+    "--left-in", metavar="NAMESPACE", help="Only uninstall the copy that was left behind when its target moved."
+)
 def remove(app: App, *, application: str, environment: str, change: str | None, **given: Any) -> None:
     """Remove an application from an environment: uninstall its Helm releases and delete their history.
 
-    If the environment requires a change, create it with --reason and --assessment.
+    With --keep-running, Lockflight only stops managing it. If the environment requires a change, create it with
+    --reason and --assessment.
     """
-    target = get(app, Environment, environment)
-    release = get(app, Release, runs_there(app, target, application).release)
-    request = _request(Action.REMOVE, release, target, given)
-    _create_promotion(app, request, change)
+    options, target = _removal_options(given), get(app, Environment, environment)
+    left_in = options.left_in if options else None
+    row = copy_in(target, application, left_in) if left_in else runs_there(app, target, application)
+    request = _request(Action.REMOVE, get(app, Release, row.release), target, given)
+    _create_promotion(app, replace(request, removal=options), change)
+
+
+def _removal_options(given: dict[str, Any]) -> RemovalOptions | None:
+    keeps, writers, left_in = given["keep_running"], tuple(sorted(set(given["writers"]))), given["left_in"]
+    if keeps and left_in is not None:
+        msg = "use either --keep-running or --left-in"
+        raise click.UsageError(msg)
+    if writers and not keeps:
+        msg = "--writer needs --keep-running"
+        raise click.UsageError(msg)
+    for line in writers:
+        if not re.fullmatch(LINE, line) or line.startswith(FORBIDDEN):
+            msg = f"--writer {line!r} is no line for the guard, such as 'user:NAME create,update deployments.apps'"
+            raise click.UsageError(msg)
+    if not keeps and left_in is None:
+        return None
+    try:
+        return RemovalOptions(keep_running=keeps or None, writers=writers or None, left_in=left_in)
+    except ValidationError as error:
+        raise invalid(error) from error
 
 
 def _create_promotion(app: App, request: RollbackRequest, change: str | None) -> None:
@@ -103,7 +142,9 @@ def _create_promotion(app: App, request: RollbackRequest, change: str | None) ->
         if created is not None and not app.as_data:
             output.show_object(app, created, CHANGE_REQUEST.plural, "created")
     release, environment = request.release.metadata.name, request.target.metadata.name
-    promotion, result = ensure_promotion(app, release, environment, name, request.action, request.reason)
+    promotion, result = ensure_promotion(
+        app, release, environment, name, request.action, request.reason, request.removal
+    )
     output.show_object(app, promotion, PROMOTION.plural, result)
     if app.as_data:
         return

@@ -109,7 +109,9 @@ class StackEnvironment(_Part):
 
     def namespace(self, application: str) -> str:
         """The target namespace of an application."""
-        pattern = (self.spec.target.namespace if self.spec.target else None) or f"{{application}}-{self.name}"
+        pattern = (
+            self.spec.target.pattern_for(application) if self.spec.target else None
+        ) or f"{{application}}-{self.name}"
         return pattern.replace("{application}", application)
 
     def clusters(self) -> frozenset[str]:

@@ -12,6 +12,7 @@ from lockflight.insight.documents.model import Material
 from lockflight.insight.views import change as view
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.policy.approvals.failures import describe_replacements
+from lockflight.policy.changes.removal_words import removal_effects
 from lockflight.policy.changes.removals import data_losses, removal_notes
 from lockflight.policy.changes.route_status import change_warnings, route_rows
 from lockflight.policy.changes.story import describe_strategy, story_of
@@ -116,7 +117,8 @@ def _facts(change: ChangeRequest, history: Iterable[str]) -> Iterator[str]:
         ("Change", f"{meta.namespace}/{meta.name}, generation {meta.generation}"),
         ("Digest of the change", status.plan_digest),
         ("Type", "Unauthorized" if spec.unauthorized else spec.type.value),
-        ("Removes" if spec.removes else "Subject", status.subject),
+        ("Removes" if spec.removes and not spec.removal else "Subject", status.subject),
+        *(("Action", line) for line in (removal_effects(spec.release, spec.removal) if spec.removal else ())),
         *data_losses(change),
         *(("History", line) for line in history),
         ("Activity", spec.activity and spec.activity.description),

@@ -11,10 +11,12 @@ from lockflight.api.change_records import Bypass, ReviewOutcome
 from lockflight.api.changerequest import BEGUN, ChangePhase, ChangeRequest, Use
 from lockflight.api.common import ChangeType, find
 from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.removals import RemovalOptions
 from lockflight.api.tickets import TicketApproval, TicketRecord, TicketStage
 from lockflight.connector.content import HISTORY, history_comment, history_name, plan_line
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.lifecycle import outcome_of_uses
+from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.tickets import Step
@@ -41,6 +43,7 @@ class Deployment:
     failed_later: bool = False
     """Whether its metrics failed while it was watched."""
     is_adoption: bool = False
+    removal: RemovalOptions | None = None
 
     @classmethod
     def of(cls, promotion: Promotion) -> Self:
@@ -55,6 +58,7 @@ class Deployment:
             message,
             failed_later,
             bool(promotion.status.adoption),
+            spec.removal,
         )
 
 
@@ -211,7 +215,8 @@ def _history_reports(change: ChangeRequest, record: TicketRecord) -> Iterator[Re
 
 def _deployment_reports(key: str, use: Use, deployment: Deployment | None) -> Iterator[Report]:
     action = deployment.action if deployment else Action.ROLLBACK if use.rollback else Action.DEPLOY
-    noun = {Action.DEPLOY: "Deployment", Action.ROLLBACK: "Rollback", Action.REMOVE: "Removal"}[action]
+    removal = removal_noun(deployment.removal if deployment else None).capitalize()
+    noun = {Action.DEPLOY: "Deployment", Action.ROLLBACK: "Rollback", Action.REMOVE: removal}[action]
     if deployment is not None and deployment.is_adoption:
         noun = "Adoption"
     subject = f"{noun} in {use.environment}" + (f" (release {deployment.release})" if deployment else "")

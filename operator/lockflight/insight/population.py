@@ -16,10 +16,12 @@ from lockflight.api.change_records import ReviewOutcome
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.reasons import STANDARD_PATTERN
+from lockflight.api.removals import recorded_options
 from lockflight.insight.recorded_fates import LOCKFLIGHT, RecordedFates, name_in
 from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.changes.authorization import approvals_in_status, standing_approvals
 from lockflight.policy.changes.authorization import decider as decider
+from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.environments.fates import Fate
 
 HEADERS: Final = ("Raised by", "Approved by", "Released by", "Reviewed by")
@@ -160,6 +162,8 @@ class RecordedKind(StrEnum):
     DEPLOYMENT = "Deployment"
     ROLLBACK = "Rollback"
     REMOVAL = "Removal"
+    HANDOVER = "Handover"
+    """A removal that kept everything running."""
     ACTIVITY = "Activity"
     BY_HAND = "By hand"
     REVERT = "Revert"
@@ -235,7 +239,8 @@ class RecordedChange:
         return {
             RecordedKind.DEPLOYMENT: f"Deployment of {release}",
             RecordedKind.ROLLBACK: f"Rollback to {release}",
-            RecordedKind.REMOVAL: f"Removal of {release}",
+            RecordedKind.REMOVAL: f"{removal_noun(recorded_options(self.record.spec.facts)).capitalize()} of {release}",
+            RecordedKind.HANDOVER: f"Handover of {release}, which kept running",
             RecordedKind.ADOPTION: f"Adoption of {release}",
             RecordedKind.ACTIVITY: self.what,
             RecordedKind.BY_HAND: f"Change by hand to {self.application}",
@@ -495,11 +500,12 @@ class _Context:
         key, ended = (spec.stack, spec.subject.uid), end.spec.facts if end else {}
         outcome = self._watched.get((*key, cluster)) or self._watched.get((*key, "")) or _outcome_in(cluster, ended)
         states = ended.get("clusters") or {} if spec is self._starts[key][-1] else {}
+        kind = _ACTIONS.get(str(facts.get("action")), RecordedKind.DEPLOYMENT)
+        if facts.get("adoption"):
+            kind = RecordedKind.ADOPTION
         return RecordedChange(
             record=record,
-            kind=RecordedKind.ADOPTION
-            if facts.get("adoption")
-            else _ACTIONS.get(str(facts.get("action")), RecordedKind.DEPLOYMENT),
+            kind=RecordedKind.HANDOVER if recorded_options(facts).keep_running else kind,
             environment=environment,
             tier=facts.get("tier") or self._tiers.at(spec, environment),
             application=str(facts.get("application", "")),
@@ -622,6 +628,7 @@ def count_by_kind(rows: Iterable[RecordedChange]) -> str:
         RecordedKind.ROLLBACK: ("rollback", "rollbacks"),
         RecordedKind.REMOVAL: ("removal", "removals"),
         RecordedKind.ADOPTION: ("adoption", "adoptions"),
+        RecordedKind.HANDOVER: ("handover", "handovers"),
         RecordedKind.ACTIVITY: ("activity", "activities"),
         RecordedKind.BY_HAND: ("modification by hand", "modifications by hand"),
         RecordedKind.REVERT: ("revert of drift", "reverts of drift"),

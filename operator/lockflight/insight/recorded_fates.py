@@ -9,6 +9,7 @@ from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase
+from lockflight.api.removals import recorded_options
 from lockflight.policy.audit.deliveries import is_back_out as is_back_out
 from lockflight.policy.environments.fates import Fate, State
 
@@ -74,6 +75,9 @@ class RecordedFates:
         may_run: list[AuditRecord] = []
         for start in starts:
             action = start.spec.facts.get("action")
+            left_in = recorded_options(start.spec.facts).left_in
+            if left_in and any(each.spec.facts.get("namespace") != left_in for each in may_run):
+                continue
             if action == Action.ROLLBACK:
                 self._before[start.metadata.name] = list(may_run)
             if back_out := self._backed_out(start.spec):
@@ -154,8 +158,9 @@ def _ended(start: AuditRecordSpec, following: AuditRecord, at: datetime) -> Fate
         return replace(_fate(start, State.REPLACED, at), successor=successor)
     is_automatic = name_in(following, facts.get("creator")) == LOCKFLIGHT
     is_emergency = (facts.get("change") or {}).get("type") == ChangeType.EMERGENCY
+    removed = State.HANDED_OVER if recorded_options(facts).keep_running else State.REMOVED
     return replace(
-        _fate(start, State.ROLLED_BACK if is_undone else State.REMOVED, at),
+        _fate(start, State.ROLLED_BACK if is_undone else removed, at),
         successor=successor if is_undone else None,
         by=None if is_automatic else facts.get("creator"),
         is_automatic=is_automatic,

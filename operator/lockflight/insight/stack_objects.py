@@ -19,7 +19,7 @@ from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views.train import StackContent
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.approvals.decisions import questions
-from lockflight.policy.environments.targets import application_revisions, revisions_from_status
+from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import current_cluster, promotions_in, recorded_deployment
 from lockflight.policy.forecast.outlook import (
     Outlook,
@@ -34,6 +34,7 @@ from lockflight.policy.terms.persons import persons_of
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.workflow.gather import live_objects, related_applications
+from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.rule_objects import calendar_of
 from lockflight.workflow.gather.snapshot import (
     build_snapshot,
@@ -213,10 +214,10 @@ class StackObjects:
             of_application = [
                 r for r in stored if r.helm_release.startswith(f"{application}-") or r.helm_release in names
             ]
-            own_revisions = live_objects.without_labels_of_others(
-                self, self.stack, name, environment.cluster, of_application
+            labeled = live_objects.without_labels_of_others(
+                self, self.stack, name, environment.cluster, of_application, address=target_namespace
             )
-            revisions = application_revisions(own_revisions, release, self.store.applications(self.stack))
+            revisions = own_revisions(self, release, name, target_namespace, labeled)
             drift = live_objects.last_reported_drift(environment, application, revisions)
         upstream = {
             before: environment_before

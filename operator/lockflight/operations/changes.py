@@ -67,7 +67,7 @@ def check_fit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
     """Raise CliError if nothing could ever start under a new change. Warn if it would wait for its pattern."""
     action = Action.REMOVE if spec.removes else Action.DEPLOY
     for environment in spec.environments if spec.release else ():
-        misfit = Foresight(app, spec.release, environment, action).misfit(spec, name)
+        misfit = Foresight(app, spec.release, environment, action, spec.removal).misfit(spec, name)
         if misfit is not None and only_waits(misfit):
             app.note(f"! nothing starts under this change in {environment} for now: {misfit.verdict.message}")
         elif misfit is not None:
@@ -76,12 +76,22 @@ def check_fit(app: Session, spec: ChangeRequestSpec, name: str | None) -> None:
             raise CliError(msg, advice=f"run {app.command(f'change new {options}')}")
 
 
+def is_first_deployment(release: Release, target: Environment) -> bool:
+    """Whether Lockflight has installed nothing where the release would go, under its name or under another."""
+    application = release.spec.application
+    places = {each.target_namespace(application) for each in target.by_cluster()}
+    rows = [row for row in target.installed if row.namespace in places]
+    kept = (each for place in places for handover in target.handovers_in(place) for each in handover.kept_running or ())
+    existing = {each.helm_release for each in (*kept, *(each for row in rows for each in row.revisions))}
+    return all(row.application != application for row in rows) and not existing & release.spec.helm_releases()
+
+
 def strategy_of_helm(app: Session, release: Release, target: Environment) -> Strategy | None:
     """How Helm would undo a deployment of the release; None if it cannot, so that people have to."""
     application = release.spec.application
     if release.spec.irreversible() or release.awaits_adoption:
         return None
-    if not target.targets_of(application):
+    if is_first_deployment(release, target):
         return Strategy.UNINSTALL
     with suppress(ForbiddenError):
         if why_no_way_back(app, target, application) is not None:
@@ -108,10 +118,14 @@ def rollback_plan(strategy: str, steps: Sequence[str]) -> dict[str, Any]:
 
 def draft(release: Release, target: Environment, standard: str | None = None) -> dict[str, Any]:
     """The part of a change's spec that follows from the release. ``standard`` names a StandardChange."""
-    runs = bool(target.targets_of(release.spec.application))
     irreversible = bool(release.spec.irreversible())
     return draft_change(
-        release, target.metadata.name, None, first=not runs, irreversible=irreversible, pattern=standard
+        release,
+        target.metadata.name,
+        None,
+        first=is_first_deployment(release, target),
+        irreversible=irreversible,
+        pattern=standard,
     ).dump()
 
 

@@ -1,5 +1,6 @@
 """Keeps people out of dead ends: refuses what could only be rejected, and notices when waiting is in vain."""
 
+import shlex
 from collections.abc import Hashable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -15,6 +16,7 @@ from lockflight.api.kinds import AnyObject
 from lockflight.api.promotion import Action, ChangeRef, Promotion, PromotionSpec
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
+from lockflight.api.removals import RemovalOptions
 from lockflight.api.standardchange import StandardChange
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
@@ -53,8 +55,15 @@ class Foresight:
     If the person may not read all that decides it, it finds nothing.
     """
 
-    def __init__(self, app: Session, release: str, environment: str, action: Action = Action.DEPLOY) -> None:
-        self._app, self._environment, self._action = app, environment, action
+    def __init__(
+        self,
+        app: Session,
+        release: str,
+        environment: str,
+        action: Action = Action.DEPLOY,
+        removal: RemovalOptions | None = None,
+    ) -> None:
+        self._app, self._environment, self._action, self._removal = app, environment, action, removal
         self._name, self._objects = release, _read_for_gates(app)
 
     def prospect(self, change: str | None = None) -> Prospect:
@@ -117,6 +126,7 @@ class Foresight:
             release_ref=Ref(name=self._name),
             environment_ref=Ref.model_construct(name=self._environment),
             action=self._action,
+            removal=self._removal,
             # The API server checks the name.
             change_request_ref=ChangeRef.model_construct(name=name, namespace=namespace or None) if change else None,
         )
@@ -154,6 +164,7 @@ class Foresight:
         release = self._objects.store.get(Release, app.namespace, self._name) if self._objects else None
         application = release.spec.application if release else "APPLICATION"
         if self._action is Action.REMOVE:
+            place += "".join(f" {shlex.quote(word)}" for word in _removal_arguments(self._removal))
             return f"run {app.command(f'remove {application} {place} --reason WHY --assessment RISK')}"
         if self._action is Action.ROLLBACK:
             return (
@@ -161,6 +172,13 @@ class Foresight:
             )
         new = app.command(f"change new --release {self._name} {place} --assessment RISK --security-impact IMPACT")
         return f"run {new}, then {app.command(f'promote {self._name} {place}')}"
+
+
+def _removal_arguments(options: RemovalOptions | None) -> list[str]:
+    if options is None:
+        return []
+    writers = (word for line in options.writers or () for word in ("--writer", line))
+    return ["--left-in", options.left_in] if options.left_in else ["--keep-running", *writers]
 
 
 def _read_for_gates(app: Session) -> StackObjects | None:

@@ -56,7 +56,7 @@ def still_runs(
 def _came_after(peer: Promotion, promotion: Promotion, application: str) -> bool:
     """Whether ``peer`` began to change the same target later, and was not rolled back."""
     own, other = promotion.status.execution, peer.status.execution
-    if own is None or other is None or peer.metadata.uid == promotion.metadata.uid:
+    if own is None or other is None or peer.metadata.uid == promotion.metadata.uid or peer.spec.left_in:
         return False
     same_target = peer.spec.environment_ref.name == promotion.spec.environment_ref.name
     undone = peer.status.phase is Phase.ROLLED_BACK or (
@@ -70,6 +70,8 @@ def why_deploy_again(
     app: Session, promotion: Promotion, application: str, environment: Environment, release: Release | None = None
 ) -> str | None:
     """Why the running release has to be deployed again; None if that would change nothing."""
+    if any(map(environment.has_moved, environment.targets_of(application))):
+        return "its target has moved"
     drifts = [drift for drift in environment.status.drift if drift.application == application and drift.digest]
     deployed_at = promotion.status.deployed_at
     if promotion.status.phase is not Phase.SUCCEEDED and deployed_at is not None:

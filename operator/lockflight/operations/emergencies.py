@@ -13,6 +13,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import CHANGE_REQUEST
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.operations.changes import is_first_deployment
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.errors import (
     AlreadyExistsError,
@@ -50,7 +51,7 @@ class Emergency:
 
 def drafted_rollback_plan(release: Release, target: Environment) -> RollbackPlan | None:
     """How to roll a deployment back; None if a person has to describe it."""
-    first = not target.targets_of(release.spec.application)
+    first = is_first_deployment(release, target)
     irreversible = any(not part.reversible for part in release.spec.parts())
     return draft_rollback_plan(release, first=first, irreversible=irreversible)
 

@@ -10,6 +10,7 @@ from lockflight.api.environment import Environment
 from lockflight.api.kinds import PROMOTION, AnyObject
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
+from lockflight.api.removals import RemovalOptions
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.deployed import still_runs, why_deploy_again
 from lockflight.operations.errors import (
@@ -36,13 +37,14 @@ TRIES = 3
 DEPLOYED_AND_WAITING = (Phase.AWAITING_VERIFICATION, Phase.AWAITING_SIGN_OFF)
 
 
-def ensure_promotion(
+def ensure_promotion(  # noqa: PLR0913
     app: Session,
     release_name: str,
     environment_name: str,
     change: str | None,
     action: Action,
     reason: str | None = None,
+    removal: RemovalOptions | None = None,
 ) -> tuple[Manifest, str]:
     """Create the promotion if needed. Returns it with ``created`` or ``unchanged``.
 
@@ -54,18 +56,19 @@ def ensure_promotion(
         "releaseRef": {"name": release_name},
         "environmentRef": {"name": environment_name},
         "action": action.value,
+        **({"removal": removal.dump()} if removal else {}),
     }
     if reason := (reason or "").strip():
         spec["reason"] = reason
     for _ in range(TRIES):
         peers = list_all(app, Promotion, app.namespace)
-        existing = _existing_promotion(app, peers, release, environment, action)
+        existing = _existing_promotion(app, peers, release, environment, action, removal)
         if isinstance(existing, Promotion):
             _check_same_change(existing, change)
             return app.api.get(PROMOTION, app.namespace, existing.metadata.name), "unchanged"
         if existing is not None:
             app.note(f"{release_name} already runs in {environment_name}, but {existing}")
-        named = Foresight(app, release_name, environment_name, action).check(change)
+        named = Foresight(app, release_name, environment_name, action, removal).check(change)
         name = free_name(release_name, environment_name, action, {p.metadata.name for p in peers})
         try:
             created = create(app, Promotion, name, spec | _change_reference(named))
@@ -120,10 +123,15 @@ def requires_change(environment: Environment) -> bool:
 
 
 def check_existing_promotion(
-    app: Session, release: Release, environment: Environment, action: Action, change: str | None
+    app: Session,
+    release: Release,
+    environment: Environment,
+    action: Action,
+    change: str | None,
+    removal: RemovalOptions | None = None,
 ) -> Promotion | None:
     """The promotion that does this already, or has done it. Raises CliError if it runs under another change."""
-    existing = _existing_promotion(app, list_all(app, Promotion, app.namespace), release, environment, action)
+    existing = _existing_promotion(app, list_all(app, Promotion, app.namespace), release, environment, action, removal)
     if not isinstance(existing, Promotion):
         return None
     _check_same_change(existing, change)
@@ -139,7 +147,12 @@ def change_of(promotion: Promotion) -> str | None:
 
 
 def _existing_promotion(
-    app: Session, peers: Sequence[Promotion], release: Release, environment: Environment, action: Action
+    app: Session,
+    peers: Sequence[Promotion],
+    release: Release,
+    environment: Environment,
+    action: Action,
+    removal: RemovalOptions | None,
 ) -> Promotion | str | None:
     """The promotion that does, or has done, what is asked for. If one has to be repeated, why."""
     application = release.spec.application
@@ -148,9 +161,13 @@ def _existing_promotion(
         for p in peers
         if (p.spec.release_ref.name, p.spec.environment_ref.name, p.spec.action)
         == (release.metadata.name, environment.metadata.name, action)
+        and p.spec.left_in == (removal.left_in if removal else None)
     ]
     still_open = [p for p in same_request if not has_ended(p) and not p.spec.abort]
     under_way = next((p for p in still_open if p.status.phase not in DEPLOYED_AND_WAITING), None)
+    if under_way is not None and under_way.spec.removal != removal:
+        msg = f"promotion {under_way.metadata.name} is open, and removes {release.metadata.name} with other options"
+        raise CliError(msg, advice=f"run {app.command(f'abort {under_way.metadata.name}')} first")
     if under_way is not None:
         return under_way
     succeeded = (p for p in same_request if p.status.phase is Phase.SUCCEEDED)

@@ -11,6 +11,7 @@ from lockflight.api.common import ChangeType, Ref
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
+from lockflight.api.removals import RemovalOptions
 from lockflight.operations.dead_ends import Foresight
 from lockflight.operations.errors import (
     AlreadyExistsError,
@@ -28,6 +29,8 @@ from lockflight.operations.session import Session
 from lockflight.policy.changes.automatic import promotion_name
 from lockflight.policy.changes.back_out import back_out_until
 from lockflight.policy.changes.bulk import qualified_name
+from lockflight.policy.changes.removal_words import removal_verb
+from lockflight.policy.environments.places import copies_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.environments.waves import environment_targets
@@ -47,6 +50,7 @@ class RollbackRequest:
     assessment: str | None = None
     steps: tuple[str, ...] = ()
     security: str | None = None
+    removal: RemovalOptions | None = None
 
     @property
     def removes(self) -> bool:
@@ -74,6 +78,15 @@ def runs_there(app: Session, target: Environment, application: str | None) -> Ta
     else:
         msg = f"in {name} runs {applications}: choose the application with --application, or the release with --to"
     raise CliError(msg)
+
+
+def copy_in(target: Environment, application: str, namespace: str) -> TargetStatus:
+    """The copy of the application that was left behind there. Raises CliError if there is none."""
+    copies = {row.namespace: row for row in copies_of(target, application)}
+    if namespace not in copies:
+        msg = f"{target.metadata.name} has left no copy of {application} behind in {namespace}"
+        raise CliError(f"{msg}, but in {', '.join(copies)}" if copies else msg)
+    return copies[namespace]
 
 
 def ran_before(app: Session, target: Environment, running: TargetStatus) -> Release:
@@ -219,10 +232,12 @@ def usable_change(app: Session, request: RollbackRequest) -> str | None:
 
     Raises CliError if there are several, or if no change would help, so that nobody is asked to approve one.
     """
-    existing = check_existing_promotion(app, request.release, request.target, request.action, None)
+    existing = check_existing_promotion(app, request.release, request.target, request.action, None, request.removal)
     if existing is not None and (name := change_of(existing)) is not None:
         return name
-    foresight = Foresight(app, request.release.metadata.name, request.target.metadata.name, request.action)
+    foresight = Foresight(
+        app, request.release.metadata.name, request.target.metadata.name, request.action, request.removal
+    )
     foresight.refuse(foresight.prospect().refusal)
     changes = list_all(app, ChangeRequest, app.namespace)
     own = (each for each in changes if each.spec.release == request.release.metadata.name)
@@ -237,7 +252,7 @@ def open_change(request: RollbackRequest, changes: Iterable[ChangeRequest]) -> s
         for c in changes
         if c.spec.release == release
         and environment in c.spec.environments
-        and c.spec.removes is request.removes
+        and (c.spec.removes, c.spec.removal) == (request.removes, request.removal)
         and not (c.status.phase is not None and (c.status.phase.ended or c.status.phase is ChangePhase.REVIEW))
     ]
     if len(fitting) > 1:
@@ -251,9 +266,9 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
         msg = f"{request.target.metadata.name} requires a change, and no open one matches"
         raise CliError(msg, advice="create it with --reason and --assessment, or choose one with --change")
     release, environment = request.release.metadata.name, request.target.metadata.name
-    verb, suffix = ("remove", "remove") if request.removes else ("back to", "back")
+    verb, suffix = (removal_verb(request.removal), "remove") if request.removes else ("back to", "back")
     command = f"lockflight -n {app.namespace} promote {release} --env {environment}"
-    plan = {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [command]}
+    plan = {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [*_before_return(request), command]}
     if not request.removes and not request.steps:
         plan = {"strategy": Strategy.HELM_ROLLBACK, "steps": []}
     try:
@@ -264,6 +279,7 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
                 "reason": request.reason,
                 "release_ref": Ref(name=release),
                 "action": "Remove" if request.removes else None,
+                "removal": request.removal,
                 "environments": (environment,),
                 "risk": {"assessment": request.assessment},
                 "impact": {"security": request.security or _default_security_impact(request)},
@@ -276,7 +292,19 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
     return create(app, ChangeRequest, name, spec.dump())
 
 
+def _before_return(request: RollbackRequest) -> list[str]:
+    """What has to be done before a promotion can bring back what was removed."""
+    if request.removal is None:
+        return []
+    place = request.removal.left_in
+    return [f"Set the target back to {place}." if place else "Stop the other deployer, and restore the guard."]
+
+
 def _default_security_impact(request: RollbackRequest) -> str:
+    if request.removal is not None and request.removal.left_in:
+        return "The old copy is removed, and with it all access to it."
+    if request.removal is not None:
+        return "The application keeps running. Gates and drift detection no longer apply to it under this name."
     if request.removes:
         return "The application is removed, and with it all access to it."
     return f"Security fixes that came after {request.release.metadata.name} are undone."

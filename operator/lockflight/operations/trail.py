@@ -3,6 +3,7 @@
 import asyncio
 from collections import defaultdict
 from collections.abc import Coroutine, Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import Any, TypeVar
 
@@ -12,6 +13,7 @@ from lockflight.adapters.helm_storage import stored
 from lockflight.api.auditrecord import AuditRecord
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import STACK_LABEL
+from lockflight.api.environment import Environment
 from lockflight.api.kinds import AUDIT_RECORD
 from lockflight.api.promotion import Promotion
 from lockflight.api.unreadable import advice, stack_of_record
@@ -183,7 +185,10 @@ def observe(app: Session, stack: str) -> Observed:
     except CliError as error:
         text = f"the objects of {stack} could not be read: {error.format_message()}"
         problems.append(Finding(Flaw.NOT_COMPARED, "", text))
-    return Observed(ActualState(deployed, frozenset(read), promotions, changes, unread), problems)
+    environments: Sequence[Environment] = ()
+    with suppress(ForbiddenError):
+        environments = list_all(app, Environment, stack)
+    return Observed(ActualState(deployed, frozenset(read), promotions, changes, unread, environments), problems)
 
 
 def _deployed(app: Session, namespace: str) -> list[Deployed]:

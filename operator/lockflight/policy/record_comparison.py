@@ -9,7 +9,9 @@ from typing import Any, Final
 from lockflight.api.address import cluster_of
 from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec, AuditSubject
 from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase, Promotion
+from lockflight.api.removals import recorded_options
 from lockflight.policy.audit.archive import latest_link
 from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON, AuditEntry, Finding, Flaw, Head, identity
 from lockflight.policy.records import change_entries, ended_at, promotion_entries
@@ -65,6 +67,8 @@ class ActualState:
     changes: Sequence[ChangeRequest] = ()
     unread: Mapping[str, str] = field(default_factory=dict)
     """The other namespaces, with the reason why their Helm storage could not be read. ``ALL`` stands for all."""
+    environments: Sequence[Environment] = ()
+    """They remember the handovers whose records are only in the archive."""
 
 
 @dataclass(slots=True)
@@ -85,6 +89,14 @@ class _RecordedState:
     sealed: dict[bytes, AuditRecord] = field(default_factory=dict)
     kept: frozenset[bytes] = frozenset()
     """Identities of records that are only in the archive, so that their content cannot be compared."""
+
+    away: dict[_HelmReleaseKey, list[tuple[datetime, datetime | None]]] = field(default_factory=dict)
+    """From when each Helm release was handed over, and until when, if Lockflight has deployed it again."""
+
+    def was_away(self, deployment: Deployed) -> bool:
+        """Whether a revision was made while its Helm release was not managed here."""
+        periods, at = self.away.get(deployment.helm_release_key, ()), deployment.created
+        return any(since <= at and (until is None or at <= until) for since, until in periods)
 
     def has_start(self, uid: str, clusters: Iterable[str]) -> bool:
         """Whether a promotion's start is recorded. If other clusters had the release, its key names the cluster."""
@@ -111,6 +123,12 @@ def compare(records: Sequence[AuditRecord], observed: ActualState) -> tuple[Find
     first, link = first_record_at, latest_link(records) if records[0].spec.sequence > 1 else None
     if link is not None:
         first, recorded.kept = link.began, link.identities
+        removed = (each for environment in observed.environments for each in environment.status.removed_targets or ())
+        for handover in (each for each in removed if each.removed_at < first_record_at):
+            for kept in handover.kept_running or ():
+                recorded.away.setdefault((handover.namespace, kept.helm_release), []).append(
+                    (handover.removed_at, None)
+                )
     return (
         *_unrecorded(recorded, observed, first_record_at),
         *_missing(recorded, observed),
@@ -161,6 +179,20 @@ def _note_promotion(recorded: _RecordedState, record: AuditRecord) -> None:
             recorded.account(helm_release, component)
             if spec.action is AuditAction.FINISHED:
                 recorded.last[helm_release] = (record, component)
+            _note_handover(recorded, spec, helm_release)
+
+
+def _note_handover(recorded: _RecordedState, end: AuditRecordSpec, helm_release: _HelmReleaseKey) -> None:
+    """A handover begins, or a deployment has ended one."""
+    if end.action is not AuditAction.VERIFIED and end.facts.get("phase") != Phase.SUCCEEDED:
+        return
+    start = recorded.applied.get(end.subject.uid)
+    at, periods = (start.spec if start else end).instant, recorded.away.get(helm_release, [])
+    if recorded_options(end.facts).keep_running:
+        recorded.last.pop(helm_release, None)
+        recorded.away[helm_release] = [*periods, (at, None)]
+    elif periods:
+        recorded.away[helm_release] = [(since, until or at) for since, until in periods]
 
 
 def _namespace(spec: AuditRecordSpec) -> str:
@@ -176,7 +208,7 @@ def _unrecorded(recorded: _RecordedState, observed: ActualState, first_record_at
         for row in record.spec.facts.get("components") or ()
     }
     for deployment in observed.deployed:
-        if first_record_at is not None and deployment.created < first_record_at:
+        if (first_record_at is not None and deployment.created < first_record_at) or recorded.was_away(deployment):
             continue
         revision, location = (
             deployment.revision,

@@ -429,6 +429,7 @@ def _promotion_facts(promotion: Promotion) -> dict[str, Any]:
         "environment": spec.environment_ref.name,
         "action": spec.action.value,
         "adoption": status.adoption,
+        **({"removal": spec.removal.dump()} if spec.removal else {}),
         "creator": promotion.metadata.creator,
         "statedReason": spec.reason,
         "namespace": status.plan.namespace if status.plan else None,

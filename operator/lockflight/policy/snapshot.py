@@ -28,6 +28,7 @@ from lockflight.policy.access.ladder import Ladder
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.terms.companions import Companions
+from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest, version_label
 from lockflight.policy.terms.rights import Rights, Signature
 from lockflight.policy.terms.verdicts import Verdict, waiting
@@ -357,6 +358,13 @@ class Snapshot:
     def enables(self, route: RouteKind) -> bool:
         """Whether the rules of production let this route hold here."""
         return any(route in each.routes.enabled for each in self.destinations)
+
+    @property
+    def replaced_revisions(self) -> tuple[Revision, ...]:
+        """What a deployment follows: ``revisions``, or those in the place from which the target has moved."""
+        if self.environment is None or self.release is None:
+            return self.revisions
+        return replaced_revisions(self.environment, self.release.spec.application, self.revisions)
 
     @property
     def change(self) -> ChangeRequest | None:

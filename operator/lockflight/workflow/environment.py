@@ -23,6 +23,7 @@ from lockflight.api.identities import NO_IDENTITIES
 from lockflight.api.in_force import as_written, has_edit
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.api.removals import RemovalOptions
 from lockflight.api.routine import ON_CALL_POLICY
 from lockflight.policy.access.grants import (
     Grant,
@@ -40,12 +41,13 @@ from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.environments.configuration import pending_condition
 from lockflight.policy.environments.effective import baseline_problems, upstream_environments
 from lockflight.policy.environments.health_text import TROUBLE
+from lockflight.policy.environments.places import left_behind_condition
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
 from lockflight.policy.environments.waves import removed_targets
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results
-from lockflight.ports.errors import ConflictError, GoneError, RefusedError
+from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.analysis.validate import metrics_condition, next_metrics_check
 from lockflight.workflow.audit.archive import with_archive_condition
@@ -69,7 +71,7 @@ from lockflight.workflow.gather.ladder import (
     temporary_access,
     warn_about_refused_access,
 )
-from lockflight.workflow.gather.passages import current_targets
+from lockflight.workflow.gather.passages import current_targets_and_copies
 from lockflight.workflow.gather.rule_objects import environment_approvals, missing_calendar
 from lockflight.workflow.gather.snapshot import effective_environment
 from lockflight.workflow.live.configuration import check_configuration, next_configuration_check
@@ -119,6 +121,7 @@ def upstream_withdrawn_condition(
 
 
 _MAX_USED_BY: Final = 1024
+_MAX_LEFT_BEHIND: Final = 256
 
 
 async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
@@ -139,7 +142,8 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
     if queries is not None and queries.status == "False":
         problems = (*problems, queries.message)
     others = [each for each in environment.status.conditions if queries or each.type != reasons.METRICS_VALID]
-    rows = current_targets(deps, environment)
+    rows, copies = current_targets_and_copies(deps, environment)
+    left_behind = [each for each in copies if await _is_still_bound(deps, environment, each)]
     known = {row.application for row in rows}
     unknown_targets = tuple(each for each in environment.status.unknown_targets or () if each.application not in known)
     running = [
@@ -180,7 +184,8 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
                 "unreachable_clusters": unreachable_clusters(deps, environment, effective.spec.deployer),
                 "configuration": configuration,
                 "running": listed(running) or None,
-                "removed_targets": removed_targets(environment, promotions, rows) or None,
+                "removed_targets": removed_targets(environment, promotions, (*rows, *copies)) or None,
+                "left_behind": tuple(left_behind[:_MAX_LEFT_BEHIND]) or None,
                 "unknown_targets": unknown_targets or None,
                 "in_use": bool(needs),
                 "used_by": "; ".join(needs)[:_MAX_USED_BY] or None,
@@ -188,10 +193,24 @@ async def reconcile(deps: Deps, environment: Environment) -> datetime | None:
             | approvals
         )
     )
+    if (moved := left_behind_condition(environment.with_fields(status=status), now)) is not None:
+        status = status.with_fields(conditions=merge(status.conditions, [moved]))
     # Guarded, because the new status is computed from the one that was read.
     written = await write_status(deps, environment, status, guarded=True)
     times = (next_configuration_check(deps, written, effective), next_metrics_check(deps, queries))
     return min(filter(None, times), default=None)
+
+
+async def _is_still_bound(deps: Deps, environment: Environment, copy: TargetStatus) -> bool:
+    """Whether the namespace of a copy belongs to the stack. That is assumed while its cluster does not answer."""
+    there = environment.for_removal(copy.application, RemovalOptions(left_in=copy.namespace))
+    if (problem := problem_with_cluster(deps, there)) is not None:
+        return problem.reason != reasons.CLUSTER_MISSING
+    try:
+        namespace = deps.store.namespace(copy.namespace) or await deps.target.namespace(copy.namespace)
+    except PortError:
+        return True
+    return namespace is not None and namespace.labels.get(STACK_LABEL) == environment.metadata.namespace
 
 
 def _describe_running(environment: Environment, target: TargetStatus) -> str:

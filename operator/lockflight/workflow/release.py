@@ -228,7 +228,9 @@ async def reconcile(deps: Deps, release: Release) -> datetime | None:
     # If not all clusters of an environment got it, no proof says that it runs in some of them.
     several = (e for e in environments.values() if e.clusters)
     running = running or any(row.release == release.metadata.name for e in several for row in e.status.targets)
-    in_use = running or any(is_open(p) for p in promotions)
+    # Removing a copy takes its Release.
+    copies = (row.release for e in environments.values() for row in e.status.left_behind or ())
+    in_use = running or any(is_open(p) for p in promotions) or release.metadata.name in copies
     routed, route_ends_at = await with_route(deps, release, promotions, effective_environments)
     trains, leaves_at = await assign_trains(deps, routed, promotions, effective_environments)
     status = status.with_fields(

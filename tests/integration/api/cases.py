@@ -3,7 +3,7 @@
 import re
 from dataclasses import dataclass, field
 
-from .objects import DROP, MEASURED, Json
+from .objects import DROP, HANDOVER, MEASURED, OLD_COPY, Json
 
 OCI = {"oci": "oci://registry.example/charts/payments", "version": "2.4.0"}
 REPOSITORY = {"repository": "https://charts.example", "name": "payments", "version": "2.4.0"}
@@ -488,6 +488,32 @@ CASES = [
         for message, wrong in (
             (ONE_ORIGIN, {**OCI, **REPOSITORY}),
             (NAME_THERE, {**OCI, "name": "payments"}),
+        )
+    ),
+    # Removals
+    *(
+        case
+        for kind, is_fixed in (
+            ("Promotion", _PROMOTION),
+            ("ChangeRequest", "{} cannot be changed: create another change"),
+        )
+        for case in (
+            _fixed(kind, "removal", is_fixed, instead={"spec.removal": DROP}, also={}, before=HANDOVER),
+            Case(
+                kind,
+                "spec",
+                "removal is only allowed with action Remove",
+                HANDOVER,
+                {**HANDOVER, "spec.action": "Deploy"},
+            ),
+            Case(kind, "spec.removal", "set either keepRunning or leftIn", OLD_COPY, {**HANDOVER, "spec.removal": {}}),
+            Case(
+                kind,
+                "spec.removal",
+                "writers is only allowed with keepRunning",
+                HANDOVER,
+                {**OLD_COPY, "spec.removal.writers": ["user:ci update services"]},
+            ),
         )
     ),
     # Promotion

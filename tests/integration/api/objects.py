@@ -60,6 +60,11 @@ METRIC: Json = {
     "allowedFailures": 1,
     "outageTimeout": "1h",
 }
+HANDOVER: Json = {
+    "spec.action": "Remove",
+    "spec.removal": {"keepRunning": True, "writers": ["user:ci update services"]},
+}
+OLD_COPY: Json = {"spec.action": "Remove", "spec.removal": {"leftIn": "prod-eu/payments-production"}}
 MEASURED: Json = {
     "spec.exit.verification": [{"name": "up", "metrics": {**METRIC, "count": 5}}],
     "spec.soakMetrics": [{"name": "up", **METRIC}],
@@ -109,6 +114,8 @@ def full(kind: str) -> list[Json]:
             jira = {"serviceDeskId": "1", "requestTypeId": "2", "requestTypes": types, "internalPlan": True}
             jira |= {"apiUrl": "https://api.atlassian.com/ex/jira/1", "standardTransition": "Ready"}
             return [*found, change(found[0], mapped), change(found[0], {"spec.type": "Jira", "spec.jira": jira})]
+        case "Promotion" | "ChangeRequest":
+            return [*found, change(found[0], HANDOVER), change(found[0], OLD_COPY)]
         case "Cluster":
             more = change(found[0], {"spec.mode": "Pull", "spec.kubeconfigSecretRef": DROP})
         case "Delegation":
@@ -132,6 +139,7 @@ def full(kind: str) -> list[Json]:
                 "spec.helm": {"unknownFields": "Ignore", "noWaitFor": ["Deployment/worker-*"]},
                 "spec.deployer": {**central, "clusters": [{**central, "name": "prod-us"}]},
                 "spec.target.furtherNamespaces": [{"name": "kube-system", "resources": ["services"]}],
+                "spec.target.namespaces": {"invoices": "billing-production"},
                 "spec.target.wildcardRoles": ["ClusterRole/controller"],
             }
             more = change(more, add_on)

@@ -301,3 +301,16 @@ def test_the_stack_holds_so_many_objects_at_most() -> None:
     assert not names(template("lockflight-stack", SMALL), "ResourceQuota")
     with pytest.raises(ChartError):
         template("lockflight-stack", SMALL | {"quota": {"pods": 7}})
+
+
+@pytest.mark.parametrize(("cluster", "expected"), [("", {"old"}), ("eu", {"api-test", "kept"}), ("us", {"older"})])
+def test_the_deployer_has_rights_in_exceptional_and_former_namespaces(cluster: str, expected: set[str]) -> None:
+    spec = {"target": {"cluster": "eu", "namespaces": {"web": "kept"}}}
+    environment = {"name": "test", "tier": "Integration", "formerNamespaces": ["old", "us/older"], "spec": spec}
+    values = {"cluster": cluster, "applications": ["api", "web"], "environments": [environment]}
+    objects = template("lockflight-stack", SMALL | values)
+
+    assert names(objects, "Namespace") - {"payments"} == expected
+    assert {subject["name"] for obj in objects for subject in obj.get("subjects", ())} >= set(
+        map(deployer_user, expected)
+    )

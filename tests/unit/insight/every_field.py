@@ -29,6 +29,7 @@ Environment:
   watch: {duration: 1h, metrics: [*check]}
   target:
     namespace: "{application}-live"
+    namespaces: {invoices: billing-live}
     cluster: east
     clusters: [east, west]
     pauseBetweenClusters: 1h

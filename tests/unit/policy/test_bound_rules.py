@@ -38,7 +38,7 @@ BOUND: dict[str, Any] = {
 }
 """Fields of an Environment in the plan's digest or its context, each with a value that is not the default."""
 THROUGH_THE_PLAN = {
-    *("tier", "target.namespace", "target.cluster", "target.clusters", "target.furtherNamespaces"),
+    *("tier", "target.namespace", "target.namespaces", "target.cluster", "target.clusters", "target.furtherNamespaces"),
     *("target.clusterResources", "target.wildcardRoles", "values", "valuesFrom", "applications.values"),
 }
 """They decide where and what is applied, which the plan's digest covers."""

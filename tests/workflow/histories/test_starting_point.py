@@ -258,3 +258,17 @@ async def test_its_drift_can_be_reverted(company, environment):
     await compare_targets(company.process.deps)
 
     assert [action.split()[0] for action, _ in company.helm.calls] == ["rollback"]
+
+
+async def test_it_can_leave_again_and_gets_no_second_starting_point_under_another_name(adopted):
+    await adopted.run("jo", "remove payments --env production --keep-running --reason Leaves --assessment None")
+    adopted.decide("ChangeRequest", adopted.stack, f"{ADOPTED}-production-remove", *BOARD, "cleo")
+    await adopted.until("2027-01-21")
+    assert await phase(adopted, f"{ADOPTED}-production-remove") == "Succeeded"
+    assert live_values(adopted)["password"] == "hunter2"
+
+    await adopted.edit("Environment", "production", target={"namespaces": {"shop": "payments-production"}})
+    await adopted.settle()
+    await adopted.approve_rules()
+    await adopted.create("Release", "shop", (await adopted.raw("Release", ADOPTED))["spec"] | {"application": "shop"})
+    assert (await closed(adopted, await adopted.promote("shop", "production")))["Binding"] == "NoLongerManaged"

@@ -32,6 +32,7 @@ from lockflight.insight.documents.tools import artifacts
 from lockflight.insight.views.change import coverage_rows, diff_command
 from lockflight.insight.views.drift import running_now
 from lockflight.policy.approvals.failures import describe_replacements
+from lockflight.policy.changes.removal_words import removal_effects
 from lockflight.policy.changes.removals import data_losses
 from lockflight.policy.changes.review import stated_security_impact
 from lockflight.policy.changes.route_status import route_rows
@@ -80,7 +81,8 @@ def _summary(change: ChangeRequest, m: Material) -> Facts:
     return facts(
         ("Type", f"{spec.type.value}: {MEANING[spec.type]}"),
         ("Phase", status.phase.value if status.phase else "New"),
-        ("Action", "Remove: the application is uninstalled" if spec.removes else None),
+        ("Action", "Remove: the application is uninstalled" if spec.removes and not spec.removal else None),
+        ("Action", "; ".join(removal_effects(spec.release, spec.removal)) if spec.removal else None),
         ("Environments", [m.where(e) for e in spec.environments]),
         ("Release", _brings(change, m)),
         *(

@@ -267,7 +267,7 @@ def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) 
     promotions = [p for p in history.promotions if p.spec.environment_ref.name == name and inside(_when(p))]
     started = [p for p in promotions if began(p) is not None]
     types = [change_type(p, m.change(p.status.change)) for p in started]
-    actions = [p.spec.action for p in started]
+    actions = [p.spec.action for p in started if not p.spec.hands_over]
     deployed = [p for p in started if p.spec.action is Action.DEPLOY and not p.status.adoption]
     fates = Fates((*m.environments, *history.releases.values(), *history.promotions))
     failed = failed_deployments(started, history.changes, fates)
@@ -281,6 +281,7 @@ def _figures(name: str, m: Material, inside: Callable[[datetime | None], bool]) 
         ("Adoptions started", sum(bool(p.status.adoption) for p in started) or None),
         ("Rollbacks started", actions.count(Action.ROLLBACK) or None),
         ("Removals started", actions.count(Action.REMOVE) or None),
+        ("Handovers started", len(started) - len(actions) or None),
         *((f"Under {kind.value} changes", sum(t is kind for t in types)) for kind in ChangeType),
         ("Ended before they started", sum(_gave_up(p) for p in promotions)),
         ("Unauthorized changes found", len(_unauthorized(name, m.changes, own_records, inside))),

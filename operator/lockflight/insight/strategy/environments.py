@@ -295,6 +295,8 @@ def _deployment(spec: EnvironmentSpec) -> Sentences:
 def _target(target: Target) -> Sentences:
     if target.namespace:
         yield "Target", f"Each application runs in the namespace {target.namespace}."
+    for application, own in sorted((target.namespaces or {}).items()):
+        yield "Target", f"As an exception, {application} runs in the namespace {own}."
     if target.cluster:
         yield "Target", f"It runs in the cluster {target.cluster}."
     if target.clusters:

@@ -8,6 +8,7 @@ from typing import Final
 
 from lockflight.api.auditrecord import AuditAction, AuditRecord
 from lockflight.api.failures import ReplacedFailure
+from lockflight.api.removals import recorded_options
 from lockflight.api.reviews import ReviewedRange
 from lockflight.insight.population import RecordedChange, describe_approval
 from lockflight.insight.ratifications import RATIFIED, REFUSED, Ratifications, describe_decision
@@ -16,6 +17,7 @@ from lockflight.insight.views.audit import describe_outcome, record_row
 from lockflight.insight.views.headline import Tone
 from lockflight.insight.views.wording import Fact, short
 from lockflight.policy.approvals.failures import describe_replacement
+from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.source.messages import describe_range
 
 _DECISIONS: Final = {
@@ -43,7 +45,6 @@ _OTHERS: Final = {
     AuditAction.GUARD_CLOSED: ("The guard was closed", Tone.QUIET),
     AuditAction.RELEASE_REJECTED: ("The release was marked as rejected", Tone.BAD),
 }
-_NOUNS: Final = {"Rollback": "rollback", "Remove": "removal"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +92,8 @@ def _decision(record: AuditRecord, ratifications: Ratifications) -> tuple[str, T
 
 def _noun(record: AuditRecord) -> str:
     facts = record.spec.facts
-    return "adoption" if facts.get("adoption") else _NOUNS.get(facts.get("action", ""), "deployment")
+    nouns = {"Rollback": "rollback", "Remove": removal_noun(recorded_options(facts))}
+    return "adoption" if facts.get("adoption") else nouns.get(facts.get("action", ""), "deployment")
 
 
 def _start(record: AuditRecord) -> str:

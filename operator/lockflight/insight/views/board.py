@@ -17,6 +17,7 @@ from lockflight.api.release import Release
 from lockflight.insight.views.drift import drift_in
 from lockflight.insight.views.headline import describe_not_yet
 from lockflight.insight.views.unpromoted import Unpromoted, find_unpromoted
+from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.environments.health_text import brief_health
 from lockflight.policy.environments.running import describe_components
@@ -31,7 +32,6 @@ WITHOUT_SUCCESS: Final = {
     Phase.FAILED.value: "failed",
     Phase.ROLLED_BACK.value: "rolled back",
 }
-_ACTIONS = {Action.ROLLBACK: " (rollback)", Action.REMOVE: " (removal)"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +95,7 @@ class Cell:
             for each in self.unhealthy
         )
         if self.setback is not None:
-            verb = "removed" if self.setback.state is State.REMOVED else "rolled back"
+            verb = {State.REMOVED: "removed", State.HANDED_OVER: "handed over"}.get(self.setback.state, "rolled back")
             where = f" in {', '.join(self.setback.clusters)}" if self.setback.clusters else ""
             texts.append(f"({self.setback.version} {verb}{where})")
         texts += [
@@ -185,6 +185,7 @@ class Stack:
                     "cluster": e.cluster or None,
                     **({"clusters": list(e.clusters)} if e.clusters else {}),
                     "targets": [t.dump() for t in e.status.targets],
+                    **({"leftBehind": [t.dump() for t in copies]} if (copies := e.status.left_behind) else {}),
                     **({"unknownTargets": [t.dump() for t in lost]} if (lost := e.status.unknown_targets) else {}),
                     **({"health": health} if (health := [h.dump() for of, _, h in self.health() if of is e]) else {}),
                     **({"drift": [row.dump() for row in rows]} if (rows := _drift_of_targets(e)) else {}),
@@ -310,11 +311,7 @@ def _cell(
         parts.append(Part(f"{versions}{'?' if awaits else ''}", awaits))
         if awaits and (answer := describe_not_yet(awaits.promotion)):
             parts.append(Part(f"({answer})"))
-    parts += [
-        Part(f"→{m.version}{_ACTIONS.get(m.promotion.spec.action, '')}", m)
-        for m in moving
-        if m.promotion.metadata.uid != brought_by
-    ]
+    parts += [Part(f"→{m.version}{_action(m.promotion)}", m) for m in moving if m.promotion.metadata.uid != brought_by]
     for ended in turned_away:
         result_text = WITHOUT_SUCCESS[ended.phase]
         # A release that was rejected at sign-off is still running.
@@ -333,6 +330,11 @@ def _cell(
 def describe_unknown(target: UnknownTarget) -> str:
     """What can be said of an application that was deployed after the backup."""
     return f"unknown since the restore{f' (last started: {target.last_started})' if target.last_started else ''}"
+
+
+def _action(promotion: Promotion) -> str:
+    spec = promotion.spec
+    return {Action.ROLLBACK: " (rollback)", Action.REMOVE: f" ({removal_noun(spec.removal)})"}.get(spec.action, "")
 
 
 def running_version(target: TargetStatus) -> str:

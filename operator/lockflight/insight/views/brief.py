@@ -13,6 +13,7 @@ from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import roles_asked
 from lockflight.policy.changes.emergency import owes_ratification
+from lockflight.policy.changes.removal_words import removal_effects
 from lockflight.policy.changes.removals import LOSSES, describe_removals
 from lockflight.policy.changes.route_status import has_own_route
 from lockflight.policy.changes.story import Concern, Story, story_of
@@ -35,6 +36,7 @@ _TONES: Final = {
     EventType.BACKED_OUT: Tone.ROLLBACK,
     EventType.ROLLED_BACK: Tone.ROLLBACK,
     EventType.REMOVED: Tone.ROLLBACK,
+    EventType.HANDED_OVER: Tone.QUIET,
 }
 
 
@@ -60,7 +62,9 @@ def _plan_lines(change: ChangeRequest, plan: ChangePlan, covers: Coverage | None
     """What changes in one environment. What is removed or replaced comes first, so that it is never left out."""
     if plan.adoption:
         return ["Adopts what already runs, without tests", "No object changes"]
-    lines = [f"Removes {change.spec.release}"] if change.spec.removes else list(_versions(covers))
+    lines = list(
+        removal_effects(change.spec.release, change.spec.removal) if change.spec.removes else _versions(covers)
+    )
     lines += (f"{topic.capitalize()}: {names}" for topic, names in describe_removals(plan.removals, LOSSES, _MAX_NAMES))
     if plan.immutable:
         noun = "objects" if len(plan.immutable) > 1 else "object"

@@ -33,6 +33,7 @@ from lockflight.policy.changes.answers import answers_to
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.past import decision_events, in_order
+from lockflight.policy.changes.removal_words import removal_effects, removal_verb
 from lockflight.policy.changes.removals import data_losses, removal_notes
 from lockflight.policy.changes.review import stated_security_impact
 from lockflight.policy.changes.route_status import route_rows
@@ -64,6 +65,8 @@ class EnvironmentDiff:
     """How live objects differ from the release that runs there."""
     by_cluster: Mapping[str, TargetStatus | None] = field(default_factory=dict, kw_only=True)
     """What runs in each cluster, if they differ. ``running`` is then the release that came last."""
+    is_elsewhere: bool = field(default=False, kw_only=True)
+    """Whether ``running`` is in another place than the one that the change is about."""
 
     @property
     def secrets(self) -> str | None:
@@ -124,6 +127,7 @@ def change_diff(
                 plan,
                 drift_in(environment, application) if environment else (),
                 by_cluster=_differing_clusters(environment, application) if environment else {},
+                is_elsewhere=bool(change.spec.left_in or (environment and running and environment.has_moved(running))),
             )
         )
     gates = _evidence_gates(release, promotions) if release else {}
@@ -338,6 +342,8 @@ def _release(change_diff: ChangeDiff) -> Iterator[Fact]:
             if part
         ]
         yield Fact("source", f"{' '.join(parts)}{' by ' + ', '.join(source.authors) if source.authors else ''}")
+    if (removal := change_diff.change.spec.removal) is not None:
+        yield Fact("action", "; ".join(removal_effects(release.metadata.name, removal)))
     if release.spec.replace:
         yield Fact("may replace", ", ".join(release.spec.replace))
     if release.spec.adopts:
@@ -408,6 +414,8 @@ def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
     if row.by_cluster:
         versions = {cluster: target.version if target else "nothing" for cluster, target in row.by_cluster.items()}
         return ", ".join(f"{version} runs in {cluster}" for cluster, version in versions.items())
+    if row.running and row.is_elsewhere:
+        return f"{row.running.version} runs in {row.running.namespace} ({row.running.release})"
     return f"{row.running.version} runs there ({row.running.release})" if row.running else "nothing runs there"
 
 
@@ -630,6 +638,6 @@ def subject(change: ChangeRequest) -> str:
     if spec.unauthorized is not None:
         return f"{spec.unauthorized.application} in {environments}"
     rows = ", ".join(f"{row.stack}/{row.name}" for row in spec.releases or ())
-    return (
-        f"{'remove ' if spec.removes else ''}{rows or spec.release} {'from' if spec.removes else 'to'} {environments}"
-    )
+    if spec.removes:
+        return f"{removal_verb(spec.removal)} {spec.release} from {environments}"
+    return f"{rows or spec.release} to {environments}"

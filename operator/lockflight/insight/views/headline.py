@@ -183,6 +183,8 @@ _BY_TONE: Final[Mapping[Tone, Mapping[str, str]]] = {
         reasons.DELETES_DATA: "Would delete data",
         reasons.IMMUTABLE_FIELD: "Changes an immutable field",
         reasons.CLAIMED_BY_OTHER_APPLICATION: "Helm release name taken",
+        reasons.NO_LONGER_MANAGED: "No longer managed here",
+        reasons.TARGET_MOVED: "Target has moved",
         reasons.NOTHING_TO_REMOVE: "Nothing to remove",
         reasons.RELEASE_NOT_DEPLOYED: "Another release runs here",
         reasons.CLUSTER_SCOPED: "Has cluster-wide objects",
@@ -511,7 +513,11 @@ def _executing(promotion: Promotion) -> Headline:
         return Headline("Canary waits", Tone.PEOPLE)
     if canaries and promotion.spec.action is Action.DEPLOY:
         return Headline(f"Canary at {canaries[0].weight}%" if canaries[0].weight else "Canary", Tone.BUSY)
-    doing = {Action.DEPLOY: "Deploying", Action.ROLLBACK: "Rolling back", Action.REMOVE: "Removing"}
+    doing = {
+        Action.DEPLOY: "Deploying",
+        Action.ROLLBACK: "Rolling back",
+        Action.REMOVE: "Handing over" if promotion.spec.hands_over else "Removing",
+    }
     text = "Verifying" if status.phase is Phase.VERIFYING else doing[promotion.spec.action]
     wave = next((n for n, wave in enumerate(status.waves, 1) if wave.state == "Deploying"), None)
     return Headline(f"{text}, cluster {wave} of {len(status.waves)}" if wave else text, Tone.BUSY)
@@ -529,6 +535,8 @@ def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
             return Headline("Adopted", Tone.QUIET)
         case Phase.SUCCEEDED if status.watch is not None and status.watch.state in _WATCHED:
             return _WATCHED[status.watch.state]
+        case Phase.SUCCEEDED if promotion.spec.removal is not None:
+            return Headline("Handed over" if promotion.spec.hands_over else "Old copy removed", Tone.GOOD)
         case Phase.SUCCEEDED:
             return Headline("Removed" if promotion.spec.action is Action.REMOVE else "Passed", Tone.GOOD)
         case Phase.ROLLED_BACK:

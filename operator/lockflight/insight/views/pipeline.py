@@ -20,7 +20,6 @@ from lockflight.insight.views.board import Cell, PromotionOverview, Stack, descr
 from lockflight.insight.views.headline import BY_REASON, Headline, Tone, day_or_time, fate_headline, headline
 from lockflight.policy.calendar.windows import Target, freeze_selects
 from lockflight.policy.environments.effective import upstream_environments
-from lockflight.policy.environments.fates import State
 from lockflight.policy.environments.health_text import brief_health, describe_health
 from lockflight.policy.environments.waves import current_cluster
 
@@ -201,7 +200,7 @@ class Pipeline:
             if ended.promotion.metadata.uid in running:
                 yield Note(self.headline(ended.promotion), ended)
         if (fate := cell.setback) is not None:
-            told, is_removed = fate_headline(fate, self.now, self.zone), fate.state is State.REMOVED
+            told, is_removed = fate_headline(fate, self.now, self.zone), fate.state.is_removed
             yield Note(told, release=fate.release, version=fate.version, is_settled=is_removed)
         for each in cell.unpromoted:
             told = Headline(each.text, Tone.QUIET if each.lower_than else Tone.PEOPLE)

@@ -23,10 +23,12 @@ from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.coverage import describe_versions
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.approvals.failures import describe_replacement, replaced_results
+from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.changes.removals import describe_removals
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
+from lockflight.policy.environments.places import describe_left_behind
 from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
 from lockflight.policy.terms.gate_traits import for_each_gate
@@ -268,6 +270,7 @@ def _other_open_changes(promotion: Promotion, changes: Iterable[ChangeRequest]) 
         each.metadata.name
         for each in changes
         if (each.spec.release, each.spec.removes) == (spec.release_ref.name, spec.action is Action.REMOVE)
+        and each.spec.removal == spec.removal
         and environment in each.spec.environments
         and each.metadata.name not in own
         and not (each.status.phase is not None and each.status.phase.ended)
@@ -408,7 +411,8 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
     """The release, the environment, and the phase of a promotion. With its ``environment``, also what runs now."""
     spec, status = promotion.spec, promotion.status
     phase = status.phase or Phase.WAITING
-    verb, preposition = spec.action.value, "from" if spec.action is Action.REMOVE else "to"
+    preposition = "from" if spec.action is Action.REMOVE else "to"
+    verb = removal_verb(spec.removal).capitalize() if spec.removal else spec.action.value
     if status.adoption:
         verb, preposition = "Adopt", "in"
     yield f"{verb} {spec.release_ref.name} {preposition} {spec.environment_ref.name}"
@@ -430,6 +434,8 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
     if status.watch is not None:
         yield f"watch period {status.watch.state.value}: {describe_watch(status.watch)}"
     yield from health_of_promotion(promotion, environment)
+    if environment is not None and status.application and status.deployed_at:
+        yield from describe_left_behind(environment, status.application)
     yield from notes(promotion)
 
 

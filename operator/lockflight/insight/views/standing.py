@@ -107,7 +107,9 @@ def _way(promotion: Promotion, *, needs_sign_off: bool) -> Iterator[Step]:
     elif status.adoption:
         yield step("Adoption", "Done", status.deployed_at, is_done=is_deployed)
     else:
-        yield step(_WORK[action], "Done", status.deployed_at, is_done=is_deployed)
+        yield step(
+            "Handover" if promotion.spec.hands_over else _WORK[action], "Done", status.deployed_at, is_done=is_deployed
+        )
         if action is not Action.REMOVE:
             word = "Passed" if status.verification else "None required"
             yield step("Verification", word, status.verified_at, is_done=is_verified)
@@ -160,8 +162,10 @@ def describe_phase(promotion: Promotion) -> str:
         case Phase.AWAITING_SIGN_OFF:
             missing = _counted(status.missing_sign_offs or (), "sign-off") or "a sign-off"
             return f"It was deployed to {environment}, and needs {missing} before it can go further"
+        case Phase.SUCCEEDED if promotion.spec.hands_over:
+            return f"It was handed over, and kept running in {environment}"
         case Phase.SUCCEEDED if promotion.spec.action is Action.REMOVE:
-            return f"It was removed from {environment}"
+            return f"It was removed from {promotion.spec.left_in or environment}"
         case Phase.SUCCEEDED if status.adoption:
             return f"It was adopted as it ran in {environment}, without a deployment and without tests"
         case Phase.SUCCEEDED:

@@ -40,6 +40,7 @@ class Standing(StrEnum):
 
     REPLACED = "Replaced"
     REMOVED = "Removed"
+    HANDED_OVER = "Handed over"
     LIVE = "Live"
     DEPLOYING = "Deploying"
     READY = "Ready"
@@ -53,6 +54,7 @@ class Standing(StrEnum):
 _AFTERWARDS: Final = {
     State.REPLACED: Standing.REPLACED,
     State.REMOVED: Standing.REMOVED,
+    State.HANDED_OVER: Standing.HANDED_OVER,
     State.ROLLED_BACK: Standing.ROLLED_BACK,
     State.BACKED_OUT: Standing.ROLLED_BACK,
     State.UNKNOWN: Standing.UNKNOWN,

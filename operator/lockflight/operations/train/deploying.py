@@ -129,7 +129,7 @@ def _rollback(member: Member, environment: str) -> Item:
     item = partial(member.item, name=f"{member.name}-{environment}")
     if under_way := _rollback_under_way(member, environment):
         return replace(item(f"promotion {under_way.metadata.name} rolls it back"), is_done=True)
-    if member.passenger.standing in (Standing.ROLLED_BACK, Standing.REMOVED):
+    if member.passenger.standing in (Standing.ROLLED_BACK, Standing.REMOVED, Standing.HANDED_OVER):
         return replace(item(member.passenger.why), is_done=True)
     if member.passenger.standing is Standing.DEPLOYING:
         command = app.command(f"abort {member.promotions[-1].metadata.name}")

@@ -113,6 +113,11 @@ class GuardChange:
         other_settings = [setting for setting in self.removed if setting.partition("=")[0] not in _PERMISSIONS]
         return bool(other_settings or self.added)
 
+    def without_writers(self, lines: Iterable[str]) -> "GuardChange":
+        """The rest of the change, apart from adding these lines."""
+        known = {f"{_WRITER}={line}" for line in lines}
+        return GuardChange(self.by, self.removed, tuple(setting for setting in self.added if setting not in known))
+
     def previous_value(self, label: str) -> str:
         """The previous value of a removed label, or an empty string."""
         return next(

@@ -102,7 +102,7 @@ def coverage_of_target(s: Snapshot, change: ChangeRequest) -> Coverage | None:
     name = f"{s.stack}/{environment}" if s.bulk_change is not None else environment
     previous = next((each for each in change.status.covers if each.environment == name), None)
     stacks = len(s.bulk_change.spec.releases or ()) if s.bulk_change is not None else 1
-    running = running_versions(*(each.revisions for each in (s, *s.other_clusters)))
+    running = running_versions(*(each.replaced_revisions for each in (s, *s.other_clusters)))
     if previous is not None and any(use.environment == environment for use in change.status.used_by):
         # A further attempt or cluster: the change still covers what it has already brought.
         others = set(running) - {*previous.since, release.spec.version}

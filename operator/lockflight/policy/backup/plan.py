@@ -372,7 +372,7 @@ class _Planner:
             is_lost = (stack, name, application) in self._lost
             cause = "its Helm releases were lost with the hub" if is_lost else "it was deployed after the backup"
             self._note(key, f"has no record of {application} until its next promotion there: {cause}")
-        for rows in ("targets", "drift", "configuration"):
+        for rows in ("targets", "leftBehind", "drift", "configuration"):
             if gone and isinstance(status.get(rows), list):
                 status[rows] = [row for row in status[rows] if row.get("application") not in gone]
 

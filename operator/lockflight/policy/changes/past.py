@@ -331,7 +331,7 @@ def _identity(event: HistoryEvent) -> tuple[str, ...]:
     if event.type in _FAILURES.values():
         # A promotion can be deleted and created again under its name.
         details: tuple[object, ...] = (event.at and event.at.timestamp(),)
-    elif event.type in (EventType.ROLLED_BACK, EventType.REMOVED):
+    elif event.type in (EventType.ROLLED_BACK, EventType.REMOVED, EventType.HANDED_OVER):
         details = (event.by,)
     else:
         details = event.by, event.role, event.comment

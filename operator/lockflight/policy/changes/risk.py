@@ -17,6 +17,7 @@ from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.removals import deleted_data
+from lockflight.policy.environments.handovers import predecessors
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.difference import (
     PlanDifference,
@@ -275,7 +276,11 @@ def target_difference(inputs: GateInput) -> PlanDifference | str:
     if running is None or isinstance(running, PlanProblem):
         return running.message if running else "it has not been read yet what runs there"
     return compare_with_plan(
-        running, plan, before=running_version(inputs.snapshot.revisions), after=inputs.release.spec.version
+        running,
+        plan,
+        before=running_version(inputs.snapshot.revisions),
+        after=inputs.release.spec.version,
+        taken_from=predecessors(inputs.environment, inputs.release),
     )
 
 

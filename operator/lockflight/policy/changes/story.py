@@ -25,6 +25,7 @@ _TITLES: Final = {
     EventType.BACKED_OUT: "Rolled back after a failure",
     EventType.ROLLED_BACK: "Rolled back",
     EventType.REMOVED: "Removed",
+    EventType.HANDED_OVER: "Kept running and handed over",
     EventType.SIGN_OFF_REJECTED: "Sign-off rejected",
     EventType.SIGN_OFF_DEFERRED: '"Not yet"',
     EventType.SIGN_OFF_WITHDRAWN: "Sign-off withdrawn",
@@ -70,7 +71,12 @@ class Concern:
     @property
     def has_time_in_title(self) -> bool:
         """Whether ``title`` says when it happened."""
-        return self.event.type in (EventType.BACKED_OUT, EventType.ROLLED_BACK, EventType.REMOVED)
+        return self.event.type in (
+            EventType.BACKED_OUT,
+            EventType.ROLLED_BACK,
+            EventType.REMOVED,
+            EventType.HANDED_OVER,
+        )
 
     def describe(self, zone: tzinfo | None = UTC, max_comment: int | None = None) -> str:
         """All of it on one line, so that nobody's comment can pass for another event."""

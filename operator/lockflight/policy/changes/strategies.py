@@ -51,7 +51,7 @@ class Reversal:
             case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if self.adopts:
                 return waiting(reasons.NO_ROLLBACK_TARGET, "but an adoption deploys nothing that Helm could take back")
             case Strategy.HELM_ROLLBACK | Strategy.UNINSTALL if self.irreversible:
-                cause = "a removal deletes Helm's history" if self.removes else "reversible: false"
+                cause = "Helm cannot undo a removal" if self.removes else "reversible: false"
                 return waiting(reasons.IRREVERSIBLE, f"which cannot roll back {', '.join(self.irreversible)} ({cause})")
             case Strategy.HELM_ROLLBACK if self.is_empty:
                 return waiting(reasons.FIRST_DEPLOYMENT, "but nothing runs here yet")

@@ -32,12 +32,19 @@ class State(StrEnum):
     ROLLED_BACK = "RolledBack"
     """By a promotion with the action Rollback, which returned to a release before it."""
     REMOVED = "Removed"
+    HANDED_OVER = "HandedOver"
+    """By a removal that kept it running."""
     BACKED_OUT = "BackedOut"
     """By a deployment that failed or was aborted, and returned to what was last verified."""
     RUNS = "Runs"
     REPLACED = "Replaced"
     UNKNOWN = "Unknown"
     """After a restore, or in a cluster that the environment no longer has."""
+
+    @property
+    def is_removed(self) -> bool:
+        """Whether it was uninstalled or handed over."""
+        return self in (State.REMOVED, State.HANDED_OVER)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +93,7 @@ class Fate:
     @property
     def is_taken_back(self) -> bool:
         """Whether it was rolled back, backed out, or removed."""
-        return self.is_rolled_back or self.state is State.REMOVED
+        return self.is_rolled_back or self.state.is_removed
 
     def describe(self, zone: tzinfo | None = UTC, now: datetime | None = None) -> str:
         """Such as "Rolled back by jo at 22:38". Without ``now``, for what is read later: with day and time zone."""
@@ -110,7 +117,9 @@ class Fate:
         if self.state is State.BACKED_OUT:
             was_aborted = self.ended_by is not None and self.ended_by.status.phase is Phase.ABORTED
             return "Rolled back after an abort" if was_aborted else "Rolled back after a failure"
-        verb = "Removed" if self.state is State.REMOVED else "Rolled back"
+        verb = {State.REMOVED: "Removed", State.HANDED_OVER: "Kept running and handed over"}.get(
+            self.state, "Rolled back"
+        )
         if self.is_automatic:
             return f"{verb} automatically"
         return f"{verb} by {self.by}" if self.by else verb
@@ -172,7 +181,7 @@ class Fates:
         self._promotions = defaultdict[tuple[str, str, str], list[Promotion]](list)
         self._applications = {key: release.spec.application for key, release in self._releases.items()}
         for promotion in promotions.values():
-            if promotion.status.execution is not None:
+            if promotion.status.execution is not None and not promotion.spec.left_in:
                 stack, _, application = target = self._target(promotion)
                 self._promotions[target].append(promotion)
                 self._applications.setdefault((stack, promotion.spec.release_ref.name), application)
@@ -249,7 +258,7 @@ class Fates:
     def last_setback(self, stack: str, application: str, environment: str) -> Fate | None:
         """The release that was last rolled back or removed on request, unless another deployment has come since."""
         for fate in reversed(self.of_application(stack, application, environment)):
-            if fate.state in (State.ROLLED_BACK, State.REMOVED):
+            if fate.state in (State.ROLLED_BACK, State.REMOVED, State.HANDED_OVER):
                 return fate
             was_deployed = fate.promotion is not None and fate.promotion.spec.action is Action.DEPLOY
             has_stayed = fate.state is not State.BACKED_OUT or fate.runs
@@ -301,7 +310,7 @@ class Fates:
         there = stay.clusters_in(end.state)
         is_everywhere = _EVERYWHERE in there or set(there) >= {*(listed or (wave.cluster for wave in waves))}
         is_gone = end.state is not State.RUNS and not stay.clusters_in(State.RUNS)
-        cause = end.promotion if end.state in (State.ROLLED_BACK, State.REMOVED) else None
+        cause = end.promotion if end.state in (State.ROLLED_BACK, State.REMOVED, State.HANDED_OVER) else None
         is_automatic = cause is not None and self._is_automatic(cause)
         return Fate(
             name,
@@ -467,7 +476,8 @@ class _Replay:
         self._add_orphan_before(step)
         if promotion.spec.action is Action.REMOVE:
             if step.done_at is not None:
-                self._end(self._in(step.cluster), _Place(State.REMOVED, step.done_at, promotion))
+                state = State.HANDED_OVER if promotion.spec.hands_over else State.REMOVED
+                self._end(self._in(step.cluster), _Place(state, step.done_at, promotion))
         elif step.done_at is not None and not _has_left_others(promotion, step):
             if promotion.spec.action is Action.ROLLBACK:
                 self._roll_back(step, _Place(State.ROLLED_BACK, step.done_at, promotion, release))
@@ -558,7 +568,7 @@ class _Replay:
     def _add_if_missing(self, target: TargetStatus, cluster: str) -> None:
         """Add what the environment shows where no promotion has left anything, unless it was removed since."""
         places = (place for stay in self.stays for place in stay.places.values())
-        was_removed = any(place.state is State.REMOVED and place.at >= target.deployed_at for place in places)
+        was_removed = any(place.state.is_removed and place.at >= target.deployed_at for place in places)
         if self._in(cluster) or was_removed:
             return
         for release in _releases_of(target):

@@ -8,6 +8,7 @@ from lockflight.api import reasons
 from lockflight.api.common import Tier
 from lockflight.api.promotion import Action
 from lockflight.api.release import Release
+from lockflight.api.removals import RemovalOptions
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot
@@ -118,8 +119,9 @@ def removal_plan(  # noqa: PLR0913
     rules: Mapping[str, Any],
     revisions: Sequence[Revision],
     releases: Mapping[str, Release],
+    options: RemovalOptions | None = None,
 ) -> Plan | PlanProblem:
-    """The plan that uninstalls the whole application of ``release``, which must be the deployed one.
+    """The plan that removes the whole application of ``release``, which must be the deployed one.
 
     ``revisions`` are the application's revisions in Helm's storage, ``releases`` its releases.
     """
@@ -140,9 +142,16 @@ def removal_plan(  # noqa: PLR0913
             "target": [stack, environment, tier.value, application, namespace],
             "rules": rules,
             "removes": [removal_binding(row) for row in rows],
+            **({"options": options.dump()} if options else {}),
         }
     )
-    return Plan(namespace=namespace, components=(), digest=digest, removes=rows)
+    return Plan(
+        namespace=namespace,
+        components=(),
+        digest=digest,
+        removes=rows,
+        hands_over=bool(options and options.keep_running),
+    )
 
 
 def removable_helm_releases(

@@ -239,7 +239,7 @@ def only_on_record(
 def has_left_changes(promotion: Promotion) -> bool:
     """Whether a promotion has begun to change its target, and has not taken that back."""
     status = promotion.status
-    if status.execution is None or status.phase is Phase.ROLLED_BACK:
+    if status.execution is None or status.phase is Phase.ROLLED_BACK or promotion.spec.left_in:
         return False
     if any(wave.state == "Deployed" for wave in status.waves) or promotion.spec.action is Action.REMOVE:
         return True

@@ -14,7 +14,8 @@ from lockflight.api.running import RunningComponent
 from lockflight.policy.environments.running import is_mixed
 from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.helm_history import is_complete, settled_revision
-from lockflight.policy.terms.plan import DIGEST_VERSION, HelmStatus, Revision, short_digest, version_label
+from lockflight.policy.terms.helm_history import revisions_from_status as revisions_from_status
+from lockflight.policy.terms.plan import DIGEST_VERSION, Revision, short_digest
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
 # `helm upgrade` copies them to the next revision, whoever runs it, and a chart can contain a Secret that looks alike.
@@ -35,6 +36,8 @@ class RevisionLedger:
     """Helm release and UID of deployments by an operator that did not record revisions before it started Helm."""
     shown: frozenset[str] = frozenset()
     """UIDs of the promotions whose releases run, according to the Environment."""
+    handed_over: Mapping[str, int] = field(default_factory=dict)
+    """The revision at which a Helm release was handed over. Once others have deployed it, its past is theirs, too."""
 
 
 def revision_ledger(promotions: Iterable[Promotion], targets: Iterable[TargetStatus]) -> RevisionLedger:
@@ -85,9 +88,15 @@ def without_foreign_labels(revisions: Iterable[Revision], ledger: RevisionLedger
     for r in result:
         key = r.helm_release, r.promotion_uid
         first[key] = min(r.revision, first.get(key, r.revision))
-    return tuple(
+    result = tuple(
         r if not r.promotion_uid or _made_by_lockflight(r, ledger, first) else _without_labels(r) for r in result
     )
+    given_up = {
+        name: last
+        for name, last in ledger.handed_over.items()
+        if any(r.helm_release == name and r.revision > last and not r.promotion_uid for r in result)
+    }
+    return tuple(_without_labels(r) if r.revision <= given_up.get(r.helm_release, 0) else r for r in result)
 
 
 def newest_own_revisions(promotions: Sequence[Promotion], before: Mapping[str, int]) -> Mapping[str, int]:
@@ -201,6 +210,9 @@ def _after_failure(
         if current.verified_at is not None or not has_returned:
             return current
     returned = _target_status(deployer, releases) if deployer else None
+    if returned is not None and returned.application != promoted_application(failed):
+        # What is left ran under its former name.
+        return current
     if returned is None and first.verified:
         returned = _without_promotion(first, failed)
     if returned is None:
@@ -236,24 +248,6 @@ def _without_promotion(running: RunningComponent, failed: Promotion) -> TargetSt
     )
 
 
-def revisions_from_status(row: TargetStatus) -> tuple[Revision, ...]:
-    """The revisions that Helm's storage should contain if no one else changed the target."""
-    mixed = {each.helm_release: each for each in row.components or ()}
-    return tuple(
-        Revision(
-            helm_release=each.helm_release,
-            revision=each.revision,
-            status=HelmStatus.DEPLOYED,  # noqa: TID251  it is written, not looked for
-            release_digest=running.release_digest if running else short_digest(row.digest),
-            plan=running.plan if running else short_digest(row.plan_digest),
-            promotion_uid=running.promotion_uid if running else row.promotion_uid,
-            version=version_label(running.version if running else row.version),
-        )
-        for each in row.revisions
-        for running in [mixed.get(each.helm_release)]
-    )
-
-
 def with_newest_revisions(row: TargetStatus, newest: Mapping[str, int]) -> TargetStatus:
     """The target's status with the newest revisions that Lockflight made or is about to make."""
     helm_revisions = tuple(HelmRevision(helm_release=name, revision=number) for name, number in sorted(newest.items()))
@@ -275,6 +269,8 @@ def removal_has_begun(row: TargetStatus, promotions: Iterable[Promotion], enviro
     return any(
         p.spec.action is Action.REMOVE and p.spec.environment_ref.name == environment and _removes(row, p)
         for p in promotions
+        # What a handover has failed to give away is still watched.
+        if not (p.spec.hands_over and p.status.phase in (Phase.FAILED, Phase.ABORTED))
     )
 
 
@@ -292,7 +288,9 @@ def _apply_removal(rows: dict[str, TargetStatus], promotion: Promotion) -> None:
             continue
         if promotion.status.phase is Phase.SUCCEEDED:
             del rows[application]
-        elif any(component.state != "Pending" for component in promotion.status.components):
+        elif not promotion.spec.hands_over and any(
+            component.state != "Pending" for component in promotion.status.components
+        ):
             rows[application] = row.with_fields(verified_at=None, state=PARTLY_REMOVED, components=None)
 
 
@@ -526,7 +524,7 @@ def running_periods(row: Passage, release: Release, promotions: Sequence[Promoti
         since = counted_until
     for promotion in sorted(promotions, key=execution_order):
         start = _started_at(promotion)
-        if counted_until is not None and start < counted_until:
+        if promotion.spec.left_in or (counted_until is not None and start < counted_until):
             continue
         before, verified = since, promotion.status.verified_at
         if before is not None:

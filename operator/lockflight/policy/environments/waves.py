@@ -6,6 +6,7 @@ What was deployed carries the digest of all plans in each cluster, so another pr
 nothing is left to do. External steps are not supported, because their results would not say for which cluster they are.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
@@ -15,7 +16,7 @@ from lockflight.api import reasons
 from lockflight.api.address import address_of, cluster_of, namespace_in
 from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.common import parse_duration
-from lockflight.api.environment import Environment, RemovedTarget, TargetStatus
+from lockflight.api.environment import Environment, HelmRevision, RemovedTarget, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, WaveStatus
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watching
@@ -55,9 +56,12 @@ def current_cluster(promotion: Promotion) -> str:
 
 def promotion_in(environment: Environment, promotion: Promotion) -> Promotion:
     """The promotion with what it did in the cluster that is selected in ``environment``."""
-    status, cluster = promotion.status, environment.cluster
-    plan = status.plan
-    if plan is None or not (status.waves or environment.clusters):
+    return _in_cluster(environment.cluster, promotion) if promotion.status.waves or environment.clusters else promotion
+
+
+def _in_cluster(cluster: str, promotion: Promotion) -> Promotion:
+    status, plan = promotion.status, promotion.status.plan
+    if plan is None:
         return promotion
     wave = next((w for w in status.waves if w.cluster == cluster), None)
     execution = status.execution
@@ -94,10 +98,55 @@ def promotions_in(environment: Environment, promotions: Sequence[Promotion]) -> 
     return tuple(promotion_in(environment, p) for p in promotions)
 
 
+def promotions_at(address: str, promotions: Iterable[Promotion]) -> tuple[Promotion, ...]:
+    """The promotions into one namespace, with what they did there. Helm counts revisions in each one separately."""
+    there = (_in_cluster(cluster_of(address), each) if each.status.waves else each for each in promotions)
+    return tuple(each for each in there if each.status.plan is None or each.status.plan.namespace == address)
+
+
+def _by_address(promotions: Iterable[Promotion]) -> Mapping[str, Sequence[Promotion]]:
+    found = defaultdict[str, list[Promotion]](list)
+    for promotion in promotions:
+        if (plan := promotion.status.plan) is not None:
+            addresses = (address_of(wave.cluster, namespace_in(plan.namespace)) for wave in promotion.status.waves)
+            for address in {plan.namespace, *addresses}:
+                found[address] += promotions_at(address, [promotion])
+    return found
+
+
 def environment_targets(
     environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
 ) -> tuple[TargetStatus, ...]:
     """What runs in the environment: one row for each application and cluster."""
+    return targets_and_copies(environment, promotions, releases)[0]
+
+
+def targets_and_copies(
+    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
+) -> tuple[tuple[TargetStatus, ...], tuple[TargetStatus, ...]]:
+    """What runs in the environment, and what is left behind: an application runs where it was deployed last."""
+    rows, removals = _installed(environment, promotions, releases), _removals(environment, promotions)
+    # One promotion reaches its clusters one after the other, which makes none of them the newer place.
+    arrived_at = {row.promotion_uid: row.deployed_at for row in sorted(rows, key=lambda row: row.deployed_at)}
+    targets: list[TargetStatus] = []
+    for selected in environment.by_cluster():
+        here = sorted(
+            filter(selected.concerns, rows),
+            key=lambda row: (arrived_at[row.promotion_uid], not environment.has_moved(row)),
+        )
+        for application, row in sorted({row.application: row for row in here}.items()):
+            removal = removals.get((application, selected.target_namespace(application)))
+            # Removing an application does not put an old copy back into service.
+            if removal is None or removal.removed_at < row.deployed_at or not environment.has_moved(row):
+                targets.append(row)
+    places = {(row.application, row.namespace) for row in targets}
+    return tuple(targets), tuple(row for row in rows if (row.application, row.namespace) not in places)
+
+
+def _installed(
+    environment: Environment, promotions: Sequence[Promotion], releases: Mapping[str, Release]
+) -> list[TargetStatus]:
+    """One row for each application and namespace."""
     existing = {promotion.metadata.uid for promotion in promotions}
     # Without the promotion that removed an application, the one that deployed it would look like the last.
     removed_at = {
@@ -105,31 +154,52 @@ def environment_targets(
         for each in environment.status.removed_targets or ()
         if each.promotion_uid not in existing
     }
-    return tuple(
+    shown, into = defaultdict[str, list[TargetStatus]](list), _by_address(promotions)
+    for row in environment.installed:
+        shown[row.namespace].append(row)
+    return [
         row
-        for each in environment.by_cluster()
-        for row in target_statuses(each.targets, promotions_in(each, promotions), releases)
+        for address in sorted({*shown, *into})
+        for row in target_statuses(shown[address], into.get(address, ()), releases)
         if row.deployed_at > removed_at.get((row.application, row.namespace), _LONG_AGO)
-    )
+    ]
 
 
 def removed_targets(
     environment: Environment, promotions: Sequence[Promotion], running: Iterable[TargetStatus]
 ) -> tuple[RemovedTarget, ...]:
-    """The removals that have to be remembered, because a promotion that deployed the application still exists."""
-    removals = {(each.application, each.namespace): each for each in environment.status.removed_targets or ()}
-    if any(promotion.spec.action is Action.REMOVE for promotion in promotions):
-        for selected in environment.by_cluster():
-            in_order = sorted(promotions_in(selected, promotions), key=execution_order)
-            for removal in filter(None, map(_removal, in_order)):
-                removals[removal.application, removal.namespace] = removal
-    for target in running:
+    """The handovers, and the other removals while a promotion or a copy of the application still exists."""
+    removals, rows = _removals(environment, promotions), tuple(running)
+    for target in rows:
         removals.pop((target.application, target.namespace), None)
     if not removals:
         return ()
     deployed = {promoted_application(each) for each in promotions if each.spec.action is not Action.REMOVE}
-    needed = (each for each in removals.values() if each.application in deployed)
+    deployed |= {row.application for row in rows if environment.has_moved(row)}
+    current = (_without_renamed(each, rows) if each.kept_running else each for each in removals.values())
+    needed = (each for each in current if each.kept_running or each.application in deployed)
     return tuple(sorted(needed, key=lambda each: each.removed_at)[-_MAX_REMOVED:])
+
+
+def _without_renamed(handover: RemovedTarget, running: Iterable[TargetStatus]) -> RemovedTarget:
+    """The handover without the Helm releases that were verified under another name since."""
+    later = (row for row in running if row.namespace == handover.namespace and row.deployed_at >= handover.removed_at)
+    taken = {each.helm_release for row in later if row.verified_at for each in row.revisions}
+    kept = tuple(each for each in handover.kept_running or () if each.helm_release not in taken)
+    return handover.with_fields(kept_running=kept or None, writers=handover.writers if kept else None)
+
+
+def _removals(environment: Environment, promotions: Iterable[Promotion]) -> dict[tuple[str, str], RemovedTarget]:
+    """The last removal of each application from each namespace."""
+    removals = {(each.application, each.namespace): each for each in environment.status.removed_targets or ()}
+    for there in _by_address(each for each in promotions if each.spec.action is Action.REMOVE).values():
+        for removal in filter(None, map(_removal, sorted(there, key=execution_order))):
+            known = removals.get(place := (removal.application, removal.namespace))
+            if known is None or (
+                known.promotion_uid != removal.promotion_uid and known.removed_at <= removal.removed_at
+            ):
+                removals[place] = removal
+    return removals
 
 
 def _removal(promotion: Promotion) -> RemovedTarget | None:
@@ -137,11 +207,14 @@ def _removal(promotion: Promotion) -> RemovedTarget | None:
     has_removed = promotion.spec.action is Action.REMOVE and status.phase is Phase.SUCCEEDED
     if not has_removed or status.plan is None or status.execution is None:
         return None
+    kept = tuple(HelmRevision(helm_release=c.helm_release, revision=c.previous_revision) for c in status.components)
     return RemovedTarget(
         application=promoted_application(promotion),
         namespace=status.plan.namespace,
         removed_at=status.execution.started_at,
         promotion_uid=promotion.metadata.uid,
+        kept_running=kept if promotion.spec.hands_over else None,
+        writers=promotion.spec.removal.writers if promotion.spec.removal else None,
     )
 
 

@@ -9,12 +9,14 @@ from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Ti
 from lockflight.api.deployer import tool_in
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
+from lockflight.policy.environments.handovers import former_names, was_handed_over
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.gates.tool_settings import with_tool_settings
 from lockflight.policy.plans.canary_problems import unsupported_canaries
 from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.immutable import describe_obstacle, describe_outcomes
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, deployer_user
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
 
@@ -28,7 +30,11 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         return waiting(s.plan.reason, s.plan.message, recheck_at)
     if isinstance(s.plan, PlanProblem) and s.plan.reason == reasons.CLUSTER_NOT_LISTED:
         return denied(s.plan.reason, s.plan.message)
-    closed = _check_namespace(inputs, target, recheck_at) or _check_permissions(inputs, target, recheck_at)
+    closed = (
+        _check_place(inputs, target)
+        or _check_namespace(inputs, target, recheck_at)
+        or _check_permissions(inputs, target, recheck_at)
+    )
     if closed is not None:
         return closed
     if isinstance(s.plan, PlanProblem):
@@ -88,10 +94,16 @@ def _check_permissions(inputs: GateInput, target: str, recheck_at: datetime) -> 
             recheck_at,
         )
     if not inputs.snapshot.deployer_has_access:
+        environment = inputs.environment
+        is_former = any(row.namespace == target and environment.has_moved(row) for row in environment.installed)
+        missing = (
+            f"{target} to formerNamespaces of {environment.metadata.name} in the values of the stack's chart"
+            if is_former
+            else "the RoleBinding that lockflight stack init STACK prints"
+        )
         return waiting(
             reasons.DEPLOYER_LACKS_PERMISSIONS,
-            f"user {deployer_user(target)} may not install Helm releases in {target}: the platform team adds the "
-            "RoleBinding that lockflight stack init STACK prints",
+            f"user {deployer_user(target)} may not install Helm releases in {target}: the platform team adds {missing}",
             recheck_at,
         )
     return None
@@ -126,14 +138,50 @@ def _check_helm_releases(inputs: GateInput, plan: Plan, target: str, recheck_at:
             f"{namespace_in(target)}, or rename the application or component",
             recheck_at,
         )
+    touched = {*adopted, *(each.helm_release for each in plan.components), *(e.helm_release for e in plan.removes)}
     for helm_release, owner in sorted(inputs.snapshot.helm_release_owners.items()):
-        if helm_release in adopted:
-            return waiting(
-                reasons.CLAIMED_BY_OTHER_APPLICATION,
-                f"Helm release {helm_release} in {target} belongs to application {owner}: correct releaseName "
-                "in a new version",
-            )
+        if helm_release in touched:
+            return _claimed(inputs, f"Helm release {helm_release} in {target}", owner, recheck_at)
     return None
+
+
+def _claimed(inputs: GateInput, subject: str, owner: str, recheck_at: datetime) -> Verdict:
+    problem = f"{subject} belongs to application {owner}"
+    if inputs.removal:
+        return denied(reasons.NOTHING_TO_REMOVE, f"nothing to remove: {problem}")
+    for_change = " --reason WHY --assessment RISK" if inputs.effective.spec.change_control is not None else ""
+    return waiting(
+        reasons.CLAIMED_BY_OTHER_APPLICATION,
+        f"{problem}: correct releaseName in a new version or, to rename {owner} to {inputs.release.spec.application}, "
+        f"run lockflight -n {inputs.snapshot.stack} remove {owner} --env {inputs.effective.name} --keep-running"
+        f"{for_change}",
+        recheck_at,
+    )
+
+
+def _check_place(inputs: GateInput, target: str) -> Verdict | None:
+    """Only a deployment follows a target that has moved, and only one that somebody asks for ends a handover."""
+    s, application, name = inputs.snapshot, inputs.release.spec.application, inputs.effective.name
+    if inputs.rollback and (row := inputs.environment.moving_from(application)) is not None:
+        return waiting(
+            reasons.TARGET_MOVED,
+            f"{row.release} runs in {row.namespace}, but the target has moved to {target}, where a rollback would "
+            f"leave it running: restore spec.target of {name}",
+        )
+    if s.adopts and (former := former_names(inputs.environment, inputs.release)):
+        message = f"it has run in {name} as {former[0]}, so it cannot get a starting point: deploy a new version"
+        return denied(reasons.NO_LONGER_MANAGED, message)
+    if inputs.rollback or inputs.removal:
+        given_away = (application,) if was_handed_over(s) else former_names(inputs.environment, inputs.release)
+    else:
+        given_away = (application,) if s.promotion.metadata.creator is None and was_handed_over(s) else ()
+    if not given_away:
+        return None
+    return denied(
+        reasons.NO_LONGER_MANAGED,
+        f"{given_away[0]} was handed over in {name}: to take it back, stop its other deployer, and run "
+        f"{promote_command(s.stack, inputs.release.metadata.name, name)}",
+    )
 
 
 def _check_existing_objects(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict:

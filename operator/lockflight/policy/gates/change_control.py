@@ -112,6 +112,9 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
     if spec.removes is not inputs.removal:
         mismatch = "only permits a removal" if spec.removes else "does not permit a removal (action: Remove)"
         return denied(reasons.CHANGE_FOR_ANOTHER_ACTION, f"change {name} {mismatch}: create another change")
+    if spec.removal != inputs.snapshot.promotion.spec.removal:
+        message = f"change {name} permits another kind of removal (spec.removal): create another change"
+        return denied(reasons.CHANGE_FOR_ANOTHER_ACTION, message)
     if environment not in spec.environments:
         environments = ", ".join(spec.environments)
         return waiting(

@@ -28,6 +28,8 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             "Binding",
             now + RECHECK_INTERVAL,
         )
+    if inputs.snapshot.promotion.spec.left_in:
+        return not_applicable("only a copy that was left behind is removed")
     if inputs.removal:
         return _required_by_others(inputs, now) or passed(f"no other application here requires {application}")
     if not neighbors:

@@ -27,7 +27,7 @@ from lockflight.policy.terms.versions import version_order
 @needs_release_and_environment
 def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/version.md."""
-    running = {r.version.replace("_", "+") for r in running_revisions(inputs.snapshot.revisions) if r.version}
+    running = {r.version.replace("_", "+") for r in running_revisions(inputs.snapshot.replaced_revisions) if r.version}
     irreversible = TargetHistory.of(inputs.snapshot).irreversible_versions()
     try:
         highest = max((*running, *irreversible), key=version_order, default=None)
@@ -148,7 +148,7 @@ def _missing_hotfix(inputs: GateInput) -> Verdict | None:
         (version_label(r.spec.version), short_digest(r.status.digest or ""), hotfix_origin(r, releases))
         for r in inputs.snapshot.running_releases
     ]
-    for running in running_revisions(inputs.snapshot.revisions):
+    for running in running_revisions(inputs.snapshot.replaced_revisions):
         if not running.version:
             continue
         hotfixes = [

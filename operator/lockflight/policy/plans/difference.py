@@ -139,14 +139,21 @@ class PlanDifference:
         return "; ".join(parts)
 
 
-def compare_with_plan(running: Sequence[Footprint], plan: Plan, *, before: str, after: str) -> PlanDifference:
-    """Compare what is running with ``plan``. ``before`` (may be empty) and ``after`` are application versions."""
+def compare_with_plan(
+    running: Sequence[Footprint], plan: Plan, *, before: str, after: str, taken_from: Sequence[str] = ()
+) -> PlanDifference:
+    """Compare what is running with ``plan``. ``before`` (may be empty) and ``after`` are application versions.
+
+    ``taken_from``: the other applications under whose names it runs so far.
+    """
+    if plan.hands_over:
+        running = ()
     names = {p.name for p in running}
     new = {p.name: p.upgrade if p.upgrade is not None and p.name in names else p for p in plan.parts}
     old = {p.name: _with_planned_hook_names(p, new.get(p.name)) for p in running}
     unstable = tuple(name for name, part in new.items() if part.unstable and not part.only_hooks_are_random)
     charts: list[VersionChange] = []
-    replaced: list[str] = []
+    replaced = [f"takes over what runs as application {name}" for name in taken_from]
     values: list[tuple[str, str]] = []
     objects: list[ObjectChange] = []
     for name in sorted(old.keys() | new.keys()):

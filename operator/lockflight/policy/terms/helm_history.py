@@ -6,7 +6,8 @@ superseded, although that one goes on running.
 
 from collections.abc import Iterable
 
-from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.api.environment import Environment, TargetStatus
+from lockflight.policy.terms.plan import HelmStatus, Revision, short_digest, version_label
 
 _REMOVED = (HelmStatus.UNINSTALLING, HelmStatus.UNINSTALLED)
 
@@ -40,6 +41,34 @@ def revisions_since_complete(revisions: Iterable[Revision], helm_release: str) -
 def is_complete(revision: Revision) -> bool:
     """Whether it was applied completely, even if it no longer runs."""
     return (revision.earlier_status or revision.status) in (HelmStatus.DEPLOYED, HelmStatus.SUPERSEDED)
+
+
+def revisions_from_status(row: TargetStatus) -> tuple[Revision, ...]:
+    """The revisions that Helm's storage should contain if no one else changed the target."""
+    mixed = {each.helm_release: each for each in row.components or ()}
+    return tuple(
+        Revision(
+            helm_release=each.helm_release,
+            revision=each.revision,
+            status=HelmStatus.DEPLOYED,
+            release_digest=running.release_digest if running else short_digest(row.digest),
+            plan=running.plan if running else short_digest(row.plan_digest),
+            promotion_uid=running.promotion_uid if running else row.promotion_uid,
+            version=version_label(running.version if running else row.version),
+        )
+        for each in row.revisions
+        for running in [mixed.get(each.helm_release)]
+    )
+
+
+def replaced_revisions(environment: Environment, application: str, found: tuple[Revision, ...]) -> tuple[Revision, ...]:
+    """What a deployment follows: the revisions ``found`` in its target or, if it moves, those in the former one."""
+    row = environment.moving_from(application)
+    if not found and not environment.targets_of(application):
+        # All the clusters in which it runs were taken off the list.
+        copies = (each for each in environment.installed if each.application == application)
+        row = max(copies, key=lambda each: each.deployed_at, default=None)
+    return found if row is None else revisions_from_status(row)
 
 
 def _history(revisions: Iterable[Revision], helm_release: str) -> list[Revision]:

@@ -275,13 +275,17 @@ class Plan:
     removes: tuple[RemovedHelmRelease, ...] = ()
     """For action Remove: the Helm releases to uninstall. All other fields are empty then."""
     digest_version: int = DIGEST_VERSION
+    hands_over: bool = False
+    """Whether ``removes`` keep running."""
 
     @property
     def irreversible(self) -> tuple[str, ...]:
         """Names of the components and steps that cannot be rolled back."""
         charts = [component.name for component in self.components if not component.reversible]
         # With a Helm release its history goes.
-        charts += [row.helm_release for row in self.removes]
+        charts += [
+            f"the handover of {row.helm_release}" if self.hands_over else row.helm_release for row in self.removes
+        ]
         return (*charts, *(step.name for step in self.steps if not step.reversible))
 
     @property

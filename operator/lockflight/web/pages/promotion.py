@@ -135,7 +135,8 @@ def _steps(
         return steps
     if fate.ended_by.metadata.name == promotion.metadata.name:
         return steps
-    taken_back = Headline("Rolled back" if fate.is_rolled_back else "Removed", Tone.ROLLBACK)
+    removed = "Handed over" if fate.ended_by.spec.hands_over else "Removed"
+    taken_back = Headline("Rolled back" if fate.is_rolled_back else removed, Tone.ROLLBACK)
     return [*steps, standing.Step("Afterward", taken_back, fate.at)]
 
 

@@ -131,7 +131,8 @@ class RecordComparer:
                 unread[name] = _advice(name, error)
                 continue
             deployed += [Deployed(name, each, each.created_at or self.deps.clock.now()) for each in revisions]
-        return ActualState(deployed, frozenset(names) - unread.keys(), unread=unread)
+        environments = tuple(self.deps.store.list(Environment, stack))
+        return ActualState(deployed, frozenset(names) - unread.keys(), unread=unread, environments=environments)
 
     def _without_contact(self, stack: str) -> set[str]:
         """The targets in other clusters whose namespaces the store lacks, because it gets them with each contact."""

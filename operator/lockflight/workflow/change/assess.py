@@ -14,7 +14,7 @@ from lockflight.api.changerequest import MAX_ALL_CHANGES, ChangePlan, ChangeRequ
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
-from lockflight.api.removals import Removal
+from lockflight.api.removals import UNINSTALL, Removal, RemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.policy.changes import risk as policy
 from lockflight.policy.changes.risk import (
@@ -29,8 +29,9 @@ from lockflight.policy.changes.risk import (
 )
 from lockflight.policy.changes.standard import PatternTarget
 from lockflight.policy.changes.strategies import Reversal
+from lockflight.policy.environments.handovers import predecessors
 from lockflight.policy.environments.running import TargetHistory, only_on_record
-from lockflight.policy.environments.targets import application_revisions, obsolete_helm_releases
+from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.environments.waves import (
     RecordedDeployment,
     common_digest,
@@ -58,7 +59,7 @@ from lockflight.policy.promotion.obstacles import check_authorized
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot, TargetPromotions
 from lockflight.policy.terms import former_digests
 from lockflight.policy.terms.former_digests import VERSION_1, StoredDigest, stored_in_change, with_version
-from lockflight.policy.terms.helm_history import running_revisions
+from lockflight.policy.terms.helm_history import replaced_revisions, running_revisions
 from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Revision
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.ports.errors import PortError
@@ -67,11 +68,17 @@ from lockflight.workflow.audit.release_record import recorded_promotions
 from lockflight.workflow.gather import gatherer, selftest
 from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import look_up_ahead
+from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.definitions import live_definitions, running_with_definitions
 from lockflight.workflow.gather.gatherer import secrets_allowed
 from lockflight.workflow.gather.live_objects import read_revisions as helm_revisions
-from lockflight.workflow.gather.snapshot import changes_with_debts, orphaned_promotions, possible_rehearsals
+from lockflight.workflow.gather.snapshot import (
+    changes_with_debts,
+    orphaned_promotions,
+    possible_rehearsals,
+    with_former_names,
+)
 from lockflight.workflow.plans.added_fields import find_removed_fields
 from lockflight.workflow.plans.generated import find_fates
 from lockflight.workflow.plans.immutable import find_immutable_changes
@@ -82,6 +89,7 @@ from lockflight.workflow.plans.rendering import redact, render
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps
 from lockflight.workflow.runtime.keys import Index, target_value
+from lockflight.workflow.runtime.status import truncate
 
 _SUMMARY = 2048
 
@@ -113,6 +121,10 @@ class Assessment:
     reversal: Reversal | None = None
     """How it can be taken back; None if that is not known, or no change is required there."""
     adopts: bool = False
+    replaced: tuple[Revision, ...] = ()
+    """What it follows: ``revisions``, or those in the place from which the target has moved."""
+    releases: Mapping[str, Release] = field(default_factory=dict)
+    """The releases of the application, and while it is renamed those of its old name."""
 
     @property
     def targets(self) -> tuple[PatternTarget, ...]:
@@ -133,14 +145,19 @@ async def assess(  # noqa: PLR0913
     *,
     removes: bool = False,
     stored: StoredDigest | None = None,
+    removal: RemovalOptions | None = None,
 ) -> Assessment | PlanProblem:
     """Assess one environment. ``ignored_promotions`` are UIDs of promotions to leave out of the failure history.
 
     The plan keeps the digest ``stored`` if that is still its digest by an earlier computation.
     """
+    if removal is not None and removal.left_in:
+        environment = environment.for_removal(release.spec.application, removal)
     assessed = await asyncio.gather(
         *(
-            _assess_target(deps, release, e, effective, ignored_promotions, removes=removes, stored=stored)
+            _assess_target(
+                deps, release, e, effective, ignored_promotions, removes=removes, stored=stored, removal=removal
+            )
             for e in environment.by_cluster()
         )
     )
@@ -217,8 +234,11 @@ async def _assess_target(  # noqa: PLR0913
     *,
     removes: bool,
     stored: StoredDigest | None,
+    removal: RemovalOptions | None,
 ) -> Assessment | PlanProblem:
     stack, application = environment.metadata.namespace, release.spec.application
+    if removes:
+        environment = environment.for_removal(application, removal)
     namespace, tier = environment.target_namespace(application), environment.spec.tier
     revisions = await read_revisions(deps, release, environment.metadata.name, namespace)
     try:
@@ -228,7 +248,7 @@ async def _assess_target(  # noqa: PLR0913
         elif isinstance(revisions, PlanProblem):
             planned = revisions
         else:
-            planned = planned_removal(deps, release, environment, effective, revisions)
+            planned = planned_removal(deps, release, environment, effective, revisions, removal)
     except PortError as problem:
         return PlanProblem(reasons.CANNOT_EVALUATE, str(problem))
     if isinstance(planned, Planned) and not environment.cluster:
@@ -239,9 +259,12 @@ async def _assess_target(  # noqa: PLR0913
         return await _assess_adoption(deps, release, environment, effective, ignored_promotions, planned, revisions)
     if not removes:
         await look_up_ahead(deps, release, environment, effective, planned.plan)
-    difference = await _compare_with_running(deps, release, planned.plan, revisions)
+    difference = await _compare_with_running(deps, release, environment, planned.plan, revisions)
     place = target_value(application, environment.metadata.name)
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, place)
+    siblings = deps.store.siblings(stack, application)
+    if not removes:
+        promotions, siblings = with_former_names(deps, environment, release, promotions)
     recorded = await recorded_promotions(deps, environment, application)
     failed, ended = failure_history(promotions, environment.metadata.name, ignored_promotions, recorded)
     earlier = (*promotions, *orphaned_promotions(deps, stack, environment.metadata.name))
@@ -272,13 +295,15 @@ async def _assess_target(  # noqa: PLR0913
     )
     reversal = None
     if effective.spec.change_control is not None and not isinstance(revisions, PlanProblem):
-        own, siblings = (
-            TargetPromotions.of(promotions_in(environment, promotions)),
-            deps.store.siblings(stack, application),
-        )
+        own = TargetPromotions.of(promotions_in(environment, promotions))
         meta, deleted = environment.metadata, only_on_record(recorded, own, environment)
         history = TargetHistory(meta.name, meta.uid, own, siblings, revisions, recorded=deleted)
         reversal = Reversal.of(history, ignored_promotions, planned.plan.irreversible, removes=removes)
+    summary = (
+        _removal_summary(planned.plan, removal or UNINSTALL)
+        if removes
+        else _summary(deps, release, environment, planned.plan, difference, running_revisions)
+    )
     return Assessment(
         environment=environment.metadata.name,
         application=application,
@@ -286,7 +311,7 @@ async def _assess_target(  # noqa: PLR0913
         delta=difference,
         risk=compute_risk(facts),
         base=running_digest(running_revisions),
-        summary=_summary(deps, release, planned.plan, difference, running_revisions),
+        summary=_joined(summary),
         first=not running_revisions,
         release=release,
         planned=planned,
@@ -294,6 +319,8 @@ async def _assess_target(  # noqa: PLR0913
         removals=removals,
         immutable=immutable,
         reversal=reversal,
+        replaced=replaced_revisions(environment, application, running_revisions),
+        releases=siblings,
     )
 
 
@@ -330,7 +357,11 @@ async def _assess_adoption(  # noqa: PLR0913
         delta=difference,
         risk=compute_risk(facts),
         base=running_digest(revisions),
-        summary=_summary(deps, release, plan, f"adopts version {release.spec.version} as it runs, without tests", ()),
+        summary=_joined(
+            _summary(
+                deps, release, environment, plan, f"adopts version {release.spec.version} as it runs, without tests", ()
+            )
+        ),
         first=False,
         release=release,
         planned=planned,
@@ -356,12 +387,11 @@ async def read_revisions(
         )
     except PortError as problem:
         return PlanProblem(reasons.HELM_STORAGE_UNREADABLE, f"Helm's storage in {namespace}: {problem}")
-    applications = deps.store.applications(release.metadata.namespace)
-    return application_revisions(revisions, release, applications)
+    return own_revisions(deps, release, environment, namespace, revisions)
 
 
 async def _compare_with_running(
-    deps: Deps, release: Release, plan: Plan, revisions: tuple[Revision, ...] | PlanProblem
+    deps: Deps, release: Release, environment: Environment, plan: Plan, revisions: tuple[Revision, ...] | PlanProblem
 ) -> PlanDifference | str:
     if isinstance(revisions, PlanProblem):
         return revisions.message
@@ -371,28 +401,40 @@ async def _compare_with_running(
     running = await running_with_definitions(deps, running, plan, rollback=goes_back(before, after))
     if isinstance(running, PlanProblem):
         return running.message
-    return compare_with_plan(running, plan, before=before, after=after)
+    return compare_with_plan(running, plan, before=before, after=after, taken_from=predecessors(environment, release))
+
+
+def _joined(parts: Iterator[str]) -> str:
+    return truncate("; ".join(parts), _SUMMARY)
+
+
+def _removal_summary(plan: Plan, options: RemovalOptions) -> Iterator[str]:
+    if plan.hands_over:
+        yield f"hands over what runs in {plan.namespace}: nothing is deleted, and no gate applies to it afterwards"
+    elif options.left_in:
+        yield f"uninstalls the copy that was left behind in {options.left_in}, with its Helm history"
+    else:
+        yield "uninstalls what is running, with its Helm history"
+    fate = "keeps running" if plan.hands_over else "removed"
+    yield from (f"{r.helm_release}: {fate}, revision {r.revision} of {r.release or r.version}" for r in plan.removes)
 
 
 def _summary(
-    deps: Deps, release: Release, plan: Plan, difference: PlanDifference | str, revisions: tuple[Revision, ...]
-) -> str:
+    deps: Deps,
+    release: Release,
+    environment: Environment,
+    plan: Plan,
+    difference: PlanDifference | str,
+    revisions: tuple[Revision, ...],
+) -> Iterator[str]:
     """A summary for people: what changes, then each component. It is not part of the plan digest."""
-    if plan.removes:
-        rows = [f"{r.helm_release}: removed, revision {r.revision} of {r.release or r.version}" for r in plan.removes]
-        text = "; ".join(["uninstalls what is running, with its Helm history", *rows])
-        return text if len(text) <= _SUMMARY else text[: _SUMMARY - 1] + "…"
-    parts = [
-        difference if isinstance(difference, str) else difference.summary,
-        *(
-            f"{c.helm_release}: chart {c.chart_digest[7:19]}, {', '.join(c.images) or 'no images'}"
-            for c in plan.components
-        ),
-    ]
+    if (row := environment.moving_from(release.spec.application)) is not None:
+        yield f"moves to {plan.namespace}, and leaves {row.version} running in {row.namespace}, with its data"
+    yield difference if isinstance(difference, str) else difference.summary
+    for each in plan.components:
+        yield f"{each.helm_release}: chart {each.chart_digest[7:19]}, {', '.join(each.images) or 'no images'}"
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
-    parts += [f"{name}: removed" for name in obsolete_helm_releases(revisions, release, releases)]
-    text = "; ".join(parts)
-    return text if len(text) <= _SUMMARY else text[: _SUMMARY - 1] + "…"
+    yield from (f"{name}: removed" for name in obsolete_helm_releases(revisions, release, releases))
 
 
 # The changed fields, for the status of a change.
@@ -489,6 +531,8 @@ async def _compare_clusters(deps: Deps, assessment: Assessment) -> Sequence[Whol
 
 
 async def _compare_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeChange]:
+    if assessment.plan.hands_over:
+        return ()
     async with deps.working_on(assessment.plan.namespace):
         return await _changed_fields(deps, assessment)
 

@@ -54,5 +54,6 @@ def hypothetical_promotion(change: ChangeRequest, release: Ref, environment: str
             environment_ref=Ref(name=environment),
             change_request_ref=ChangeRef(name=meta.name),
             action=Action.REMOVE if change.spec.removes else Action.DEPLOY,
+            removal=change.spec.removal,
         ),
     )

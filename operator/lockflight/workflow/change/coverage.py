@@ -27,8 +27,8 @@ def covered_releases(
             and _knows_what_runs(assessment)
         ):
             release, clusters = assessment.release, assessment.by_cluster.values() or (assessment,)
-            releases = deps.store.siblings(release.metadata.namespace, assessment.application)
-            running = running_versions(*(each.revisions for each in clusters))
+            releases = assessment.releases or deps.store.siblings(release.metadata.namespace, assessment.application)
+            running = running_versions(*(each.replaced for each in clusters))
             covers[name] = coverage(name, release, releases, running, covers.get(name), limit)
     return tuple(covers[name] for name in dict.fromkeys((*change.spec.environments, *sorted(used))) if name in covers)
 

@@ -446,6 +446,7 @@ async def _assess_environments(
                 effective_environments[n],
                 own_promotions,
                 removes=removes,
+                removal=change.spec.removal,
                 stored=stored_in_change(change, n),
             )
             for n in names

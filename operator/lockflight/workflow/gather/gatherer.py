@@ -28,9 +28,9 @@ from lockflight.policy.approvals.evidence import attestations_to_verify
 from lockflight.policy.approvals.lasting import rejection_subject
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
+from lockflight.policy.environments.handovers import former_names, was_handed_over
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.environments.starting_point import lost_starting_point
-from lockflight.policy.environments.targets import application_revisions
 from lockflight.policy.environments.waves import (
     as_recorded,
     changed_plan,
@@ -46,6 +46,7 @@ from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.scans.judgment import scan_questions, scan_rule
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.former_digests import stored_for_promotion
+from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
@@ -53,6 +54,7 @@ from lockflight.workflow.audit.release_record import adverse_events, recorded_pr
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import with_artifact_facts
+from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.clusters import problem_with_cluster
 from lockflight.workflow.gather.definitions import running_with_definitions
 from lockflight.workflow.gather.ladder import read_access_ladder
@@ -458,13 +460,15 @@ async def _read_bound_target(
     snapshot = replace(
         snapshot, deployer_has_access=may, admission=admission, related_applications=related, ladder=ladder
     )
-    if release.spec.adopted_helm_releases():
-        snapshot = replace(snapshot, helm_release_owners=helm_releases_of_others(deps, release, environment))
     if isinstance(revisions, PlanProblem):
         # Without Helm's storage it is unknown what is running, so no plan may be executed.
         return Gathered(replace(snapshot, plan=revisions))
+    replaced = replaced_revisions(environment, release.spec.application, revisions)
     snapshot = replace(
-        snapshot, revisions=revisions, running_releases=releases_in_production(snapshot, revisions, effective)
+        snapshot,
+        revisions=revisions,
+        running_releases=releases_in_production(snapshot, replaced, effective),
+        helm_release_owners=helm_releases_of_others(deps, release, environment, revisions),
     )
     if effective.spec.change_control is not None and snapshot.change is not None:
         async with deps.working_on(target):
@@ -478,7 +482,7 @@ async def _read_bound_target(
     drift = await _compare_with_live(deps, snapshot, release, revisions, labels, fresh=read_again)
     snapshot = replace(snapshot, drift=drift)
     if plan is None:
-        plan = planned_removal(deps, release, environment, effective, revisions)
+        plan = planned_removal(deps, release, environment, effective, revisions, snapshot.promotion.spec.removal)
     elif isinstance(plan, PlanProblem) and plan.reason in CHART_UNAVAILABLE and _is_rollback(snapshot.promotion):
         plan = await _plan_from_helm_history(deps, snapshot, release, environment, effective) or plan
     if isinstance(plan, Planned) and not environment.cluster:
@@ -559,6 +563,11 @@ async def _compare_with_live(
         # The promotion is changing the target right now.
         return None
     application = release.spec.application
+    place = application, environment.target_namespace(application)
+    is_copy = any((row.application, row.namespace) == place for row in environment.status.left_behind or ())
+    if is_copy or was_handed_over(snapshot) or former_names(environment, release):
+        # Nothing is watched there, so a difference would have no record that people could accept.
+        return Drift()
     if not fresh:
         return live_objects.last_reported_drift(environment, application, revisions)
     drift = await live_objects.compare_target(deps, environment, effective, application, revisions, labels=labels)
@@ -585,8 +594,7 @@ async def _read_revisions(
         is_lost = isinstance(problem, UnreachableError) and cluster_of(target)
         reason = reasons.CLUSTER_NOT_READY if is_lost else reasons.HELM_STORAGE_UNREADABLE
         return PlanProblem(reason, f"Helm's storage in {target}: {problem}")
-    applications = deps.store.applications(release.metadata.namespace)
-    return application_revisions(revisions, release, applications)
+    return own_revisions(deps, release, environment, target, revisions)
 
 
 async def _make_plan(

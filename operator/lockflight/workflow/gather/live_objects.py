@@ -9,7 +9,7 @@ from typing import Any
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.deployer import tool_in
-from lockflight.api.environment import Environment, EnvironmentSpec
+from lockflight.api.environment import Environment, EnvironmentSpec, TargetStatus
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
@@ -18,7 +18,6 @@ from lockflight.policy.environments.settings import accepted_additions, drift_ig
 from lockflight.policy.environments.targets import (
     Baseline,
     RevisionLedger,
-    application_revisions,
     baselines,
     installed_components,
     revision_ledger,
@@ -27,7 +26,7 @@ from lockflight.policy.environments.targets import (
     unfinished_replacements,
     without_foreign_labels,
 )
-from lockflight.policy.environments.waves import promotion_in, promotions_in
+from lockflight.policy.environments.waves import promotion_in, promotions_at, promotions_in
 from lockflight.policy.live.facts import is_temporary, ref_of
 from lockflight.policy.live.manifest_comparison import (
     Difference,
@@ -48,6 +47,7 @@ from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.policy.tools.objects import Site
 from lockflight.policy.tools.pins import deploying_tool, pin_differences
 from lockflight.ports.errors import ConflictError, GoneError, PortError, RefusedError
+from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.clusters import observe_tool
 from lockflight.workflow.plans.writers import writers_in
 from lockflight.workflow.runtime.deps import Deps, ReadContext
@@ -71,24 +71,25 @@ async def read_revisions(  # noqa: PLR0913
     ``current`` is the promotion that is executing; its status may not be written yet. Raises PortError.
     """
     revisions = await deps.helm.revisions(namespace, application, fresh=fresh, adopted=adopted)
-    return without_labels_of_others(deps, stack, environment, cluster_of(namespace), revisions, current)
+    return without_labels_of_others(deps, stack, environment, cluster_of(namespace), revisions, current, namespace)
 
 
-def without_labels_of_others(
+def without_labels_of_others(  # noqa: PLR0913
     deps: ReadContext,
     stack: str,
     environment: str,
     cluster: str,
     revisions: Sequence[Revision],
     current: Promotion | None = None,
+    address: str = "",
 ) -> tuple[Revision, ...]:
-    """The revisions, with Lockflight's labels removed from those that it did not create."""
+    """The revisions at ``address``, with Lockflight's labels removed from those that it did not create."""
     names = {r.helm_release for r in revisions}
     if current is None:
-        ledger = recorded_revisions(deps, stack, environment, cluster, names)
+        ledger = recorded_revisions(deps, stack, environment, cluster, names, address)
     else:
         others = {p.metadata.uid: p for p in promotions_revising(deps, stack, environment, names)}
-        ledger = _ledger(deps, stack, environment, cluster, {**others, current.metadata.uid: current}.values())
+        ledger = _ledger(deps, stack, environment, cluster, {**others, current.metadata.uid: current}.values(), address)
     # Labels can name any promotion. Only those into this environment count.
     with deps.store.without_tracking():
         named = [p for uid in {r.promotion_uid for r in revisions} if (p := deps.store.promotion(uid)) is not None]
@@ -99,7 +100,7 @@ def without_labels_of_others(
 
 
 def recorded_revisions(
-    deps: ReadContext, stack: str, environment: str, cluster: str, helm_releases: Iterable[str]
+    deps: ReadContext, stack: str, environment: str, cluster: str, helm_releases: Iterable[str], address: str = ""
 ) -> RevisionLedger:
     """The revisions of these Helm releases that Lockflight created, from the status of promotions and environment."""
     names = tuple(sorted(set(helm_releases)))
@@ -107,9 +108,11 @@ def recorded_revisions(
     # Recorded revisions never change, and callers read the promotions of the application anyway.
     with deps.store.without_tracking():
         return deps.store.cached(
-            ("revisions", stack, environment, cluster, *names),
+            ("revisions", stack, environment, cluster, address, *names),
             [*inputs, (Environment, stack)],
-            lambda: _ledger(deps, stack, environment, cluster, promotions_revising(deps, stack, environment, names)),
+            lambda: _ledger(
+                deps, stack, environment, cluster, promotions_revising(deps, stack, environment, names), address
+            ),
         )
 
 
@@ -123,13 +126,17 @@ def promotions_revising(
 
 
 def _ledger(
-    deps: ReadContext, stack: str, environment: str, cluster: str, promotions: Iterable[Promotion]
+    deps: ReadContext, stack: str, environment: str, cluster: str, promotions: Iterable[Promotion], address: str
 ) -> RevisionLedger:
     current = deps.store.get(Environment, stack, environment)
     if current is None:
         return revision_ledger(promotions, ())
-    selected = current.in_cluster(cluster)
-    return revision_ledger(promotions_in(selected, tuple(promotions)), selected.targets)
+    if not address:
+        selected = current.in_cluster(cluster)
+        return revision_ledger(promotions_in(selected, tuple(promotions)), selected.targets)
+    rows = (row for row in current.installed if row.namespace == address)
+    kept = {r.helm_release: r.revision for each in current.handovers_in(address) for r in each.kept_running or ()}
+    return replace(revision_ledger(promotions_at(address, promotions), rows), handed_over=kept)
 
 
 _HELM = "helm.sh/v3"
@@ -151,9 +158,9 @@ async def compare_target(  # noqa: PLR0913
     The labels of all live objects are added to ``labels``.
     """
     namespace = environment.target_namespace(application)
-    promotions = _promotions_of(deps, environment, revisions)
+    promotions = _promotions_of(deps, environment, namespace, revisions)
     expected = _expected_helm_releases(deps, environment, application)
-    base = baselines(revisions, promotions, expected, environment.target_of(application))
+    base = baselines(revisions, promotions, expected, _shown(environment, application))
     missing = [Difference(Ref(_HELM, "HelmRelease", name), "", "is missing") for name in base.missing]
     missing += [_unknown_revision(revision) for revision in base.foreign]
     missing += [_older_revision(revision, promoted) for revision, promoted in base.older]
@@ -209,7 +216,7 @@ async def compare_pins(
             raise RefusedError(msg)
         # Lockflight itself unpins after a failure, and to replace objects.
         is_finished = len(in_effect) == 1 and name not in unfinished_replacements(
-            _promotions_of(deps, environment, revisions)
+            _promotions_of(deps, environment, namespace, revisions)
         )
         # Once the environment has another deployer, the platform team may release the objects.
         must_be_pinned = is_finished and chosen is not None and chosen.without_repository == tool
@@ -217,9 +224,11 @@ async def compare_pins(
     return differences
 
 
-def _promotions_of(deps: Deps, environment: Environment, revisions: Sequence[Revision]) -> Sequence[Promotion]:
+def _promotions_of(
+    deps: Deps, environment: Environment, namespace: str, revisions: Sequence[Revision]
+) -> Sequence[Promotion]:
     meta, names = environment.metadata, (revision.helm_release for revision in revisions)
-    return promotions_in(environment, promotions_revising(deps, meta.namespace, meta.name, names))
+    return promotions_at(namespace, promotions_revising(deps, meta.namespace, meta.name, names))
 
 
 def last_reported_drift(
@@ -252,7 +261,7 @@ async def read_application_revisions(
     if known_release is None:
         names = _expected_helm_releases(deps, environment, application)
         return tuple(r for r in revisions if r.helm_release in names)
-    return application_revisions(revisions, known_release, deps.store.applications(stack))
+    return own_revisions(deps, known_release, environment.metadata.name, namespace, revisions)
 
 
 class _UnreadableError(Exception):
@@ -383,9 +392,15 @@ def _digest(objects: Sequence[Mapping[str, Any]]) -> str:
     return canonical_digest([without_secret_data(obj) for obj in objects])
 
 
+def _shown(environment: Environment, application: str) -> TargetStatus | None:
+    """What the environment shows in the application's target. Nothing is expected where a target has just moved."""
+    row = environment.target_of(application)
+    return row if row is not None and row.namespace == environment.target_namespace(application) else None
+
+
 def _expected_helm_releases(deps: Deps, environment: Environment, application: str) -> set[str]:
     """The Helm releases of the promotion that is currently deployed."""
-    row = environment.target_of(application)
+    row = _shown(environment, application)
     promotion = deps.store.promotion(row.promotion_uid) if row is not None else None
     return (
         {c.helm_release for c in installed_components(promotion_in(environment, promotion))}

@@ -14,7 +14,7 @@ from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.policy.changes.history import ApplicationHistory
-from lockflight.policy.environments.waves import environment_targets
+from lockflight.policy.environments.waves import targets_and_copies
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import updated_passages
 from lockflight.workflow.runtime.deps import Deps
@@ -37,12 +37,19 @@ def current_passages(
 
 def current_targets(deps: Deps, environment: Environment) -> tuple[TargetStatus, ...]:
     """The targets in the environment's status, updated with everything that its promotions have done since."""
+    return current_targets_and_copies(deps, environment)[0]
+
+
+def current_targets_and_copies(
+    deps: Deps, environment: Environment
+) -> tuple[tuple[TargetStatus, ...], tuple[TargetStatus, ...]]:
+    """The same, and the copies that were left behind."""
     stack = environment.metadata.namespace
     promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, environment.metadata.name)
     # Only immutable fields are used: application and version.
     with deps.store.without_tracking():
         releases = [deps.store.get(Release, stack, name) for name in {p.spec.release_ref.name for p in promotions}]
-    return environment_targets(environment, promotions, {r.metadata.name: r for r in releases if r is not None})
+    return targets_and_copies(environment, promotions, {r.metadata.name: r for r in releases if r is not None})
 
 
 def application_history(deps: Deps, release: Release) -> ApplicationHistory:

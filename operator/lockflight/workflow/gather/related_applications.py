@@ -166,7 +166,8 @@ async def _read_neighbor(
     deps: Deps, s: Snapshot, environment: Environment, name: str, *, fresh: bool
 ) -> RelatedApplication:
     stack, environment_name, target_name = s.stack, environment.metadata.name, _place(deps, environment, name)
-    target = environment.target_namespace(name)
+    row = environment.moving_from(name)
+    target = row.namespace if row is not None else environment.target_namespace(name)
     try:
         namespace = await deps.target.namespace(target) if fresh else deps.store.namespace(target)
         if namespace is None or namespace.terminating or namespace.labels.get(STACK_LABEL) != stack:

@@ -27,7 +27,9 @@ from lockflight.policy.changes.emergency import has_debts_for, is_emergency
 from lockflight.policy.changes.risk import rollback_rehearsals
 from lockflight.policy.changes.route import requested_route
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.environments.handovers import predecessors
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.targets import revisions_from_status
 from lockflight.policy.environments.waves import promotions_in
 from lockflight.policy.snapshot import (
     ApplicationReleases,
@@ -42,6 +44,7 @@ from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
 from lockflight.policy.upstream import may_have_withdrawn_results
 from lockflight.workflow.audit.adverse_events import shown_events
+from lockflight.workflow.gather.claims import other_owners
 from lockflight.workflow.gather.companions import companions_of
 from lockflight.workflow.gather.rule_lookup import calendar_of, change_systems_of, standard_change_of, untracked_uses_of
 from lockflight.workflow.runtime.context import ReadContext
@@ -135,9 +138,35 @@ def build_snapshot(context: ReadContext, objects: Objects) -> Snapshot:
     environment = {each.metadata.name: each for each in objects.environments}.get(name)
     if environment is None:
         return snapshot
-    snapshot = _with_environment(context, objects, snapshot, environment)
+    snapshot = _where_it_acts(_with_environment(context, objects, snapshot, environment))
+    if release is not None and promotion.spec.action is Action.DEPLOY:
+        others, releases = with_former_names(context, environment, release, other_promotions)
+        snapshot = replace(snapshot, other_promotions=others, releases_by_name=releases)
     companions = companions_of(context.store, snapshot)
     return snapshot if companions is None else replace(snapshot, companions=companions)
+
+
+def _where_it_acts(s: Snapshot) -> Snapshot:
+    spec = s.promotion.spec
+    if spec.action is not Action.REMOVE or s.environment is None or s.release is None:
+        return s
+    return replace(s, environment=s.environment.for_removal(s.release.spec.application, spec.removal))
+
+
+def with_former_names(
+    context: ReadContext, environment: Environment, release: Release, promotions: tuple[Promotion, ...]
+) -> tuple[tuple[Promotion, ...], ApplicationReleases]:
+    """The promotions into a target and the releases of its application, while it is renamed also those of the old name.
+
+    So versions, hotfixes, and irreversible releases count as they did, and a failure returns to what ran before.
+    """
+    store, stack, name = context.store, release.metadata.namespace, environment.metadata.name
+    releases = store.siblings(stack, release.spec.application)
+    for former in predecessors(environment, release):
+        earlier = store.by_index(Promotion, Index.PROMOTIONS_INTO_TARGET, stack, target_value(former, name))
+        promotions = TargetPromotions((*promotions, *(each for each in earlier if each.status.finished_at)))
+        releases = ApplicationReleases({**store.siblings(stack, former), **releases})
+    return promotions, releases
 
 
 def _unreadable_references(store: Store, promotion: Promotion) -> dict[str, str]:
@@ -210,7 +239,7 @@ def in_cluster(s: Snapshot, cluster: str) -> Snapshot:
         return s
     environment = s.environment.in_cluster(cluster)
     others = TargetPromotions.of(promotions_in(environment, s.other_promotions))
-    return replace(s, environment=environment, other_promotions=others)
+    return _where_it_acts(replace(s, environment=environment, other_promotions=others))
 
 
 def effective_environment(context: ReadContext, environment: Environment) -> EffectiveEnvironment:
@@ -331,9 +360,8 @@ def _find_change(context: ReadContext, stack: str, name: str) -> ChangeRequest |
 def _change_covers(change: ChangeRequest, promotion: Promotion) -> bool:
     """Whether the change covers the promotion. A rollback uses the change of the deployment that it reverts."""
     environment = promotion.spec.environment_ref.name
-    if environment not in change.spec.environments or change.spec.removes is not (
-        promotion.spec.action is Action.REMOVE
-    ):
+    asked = promotion.spec.action is Action.REMOVE, promotion.spec.removal
+    if environment not in change.spec.environments or (change.spec.removes, change.spec.removal) != asked:
         return False
     return change.spec.release == promotion.spec.release_ref.name or (
         promotion.spec.action is Action.ROLLBACK
@@ -438,17 +466,18 @@ def releases_in_production(
     return tuple(release for labels in sorted(running) for release in by_labels.get(labels, ()))
 
 
-def helm_releases_of_others(context: ReadContext, release: Release, environment: Environment) -> dict[str, str]:
-    """Helm releases in the same namespace that belong to other applications, with the application."""
-    stack, own_application = release.metadata.namespace, release.spec.application
-    target = environment.target_namespace(own_application)
-    return {
-        name: application
-        for application in context.store.applications(stack) - {own_application}
-        if environment.target_namespace(application) == target
-        for other in context.store.siblings(stack, application).values()
-        for name in other.spec.helm_releases()
-    }
+def helm_releases_of_others(
+    context: ReadContext, release: Release, environment: Environment, revisions: Iterable[Revision] | None = None
+) -> dict[str, str]:
+    """Helm releases in the same namespace that belong to other applications, with the application.
+
+    Without ``revisions`` from Helm's storage, according to the status of the environment.
+    """
+    namespace = environment.target_namespace(release.spec.application)
+    shown = (each for row in environment.installed if row.namespace == namespace for each in revisions_from_status(row))
+    return other_owners(
+        context, release, environment.metadata.name, namespace, shown if revisions is None else revisions
+    )
 
 
 def changes_with_debts(

@@ -10,10 +10,9 @@ would come too late.
 from dataclasses import replace
 from typing import TypeVar
 
-from lockflight.api.address import cluster_of
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KeptField
 from lockflight.policy.environments.targets import execution_order
-from lockflight.policy.environments.waves import promotions_in
+from lockflight.policy.environments.waves import promotions_at
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
 from lockflight.policy.plans.approved_objects import Objects
@@ -88,8 +87,8 @@ def _kept_before(run: Run, helm_release: str, revision: int) -> tuple[KeptField,
     environment = run.snapshot.environment if run.snapshot is not None else None
     if environment is None:
         return ()
-    meta, here = environment.metadata, environment.in_cluster(cluster_of(run.namespace))
-    promotions = promotions_in(here, promotions_revising(run.deps, meta.namespace, meta.name, [helm_release]))
+    meta = environment.metadata
+    promotions = promotions_at(run.namespace, promotions_revising(run.deps, meta.namespace, meta.name, [helm_release]))
     components = (c for p in sorted(promotions, key=execution_order, reverse=True) for c in p.status.components)
     made = next((c for c in components if c.helm_release == helm_release and revision in c.numbers), None)
     return made.kept or () if made is not None and made.revision == revision else ()

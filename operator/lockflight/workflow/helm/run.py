@@ -18,7 +18,6 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.environments.outage import outage_of
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.targets import application_revisions
 from lockflight.policy.live.facts import PodProblem
 from lockflight.policy.live.start_problems import STARTING, describe_causes, last_word
 from lockflight.policy.records import applied_entry, prepared_entry
@@ -31,6 +30,7 @@ from lockflight.ports.helm import ApplyOptions, HelmOutcome, HelmResult
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.audit.chart_values import seal_metrics_servers, seal_trust_roots
+from lockflight.workflow.gather.claims import own_revisions
 from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.live_objects import read_revisions, recorded_revisions
 from lockflight.workflow.helm.failure_log import ContainerLog, read_failure_log
@@ -88,7 +88,8 @@ class Run:
         if self.release is None:
             revisions = tuple(each for each in self.revisions if each.helm_release in planned)
         else:
-            revisions = application_revisions(self.revisions, self.release, self.deps.store.applications(stack))
+            environment = self.promotion.spec.environment_ref.name
+            revisions = own_revisions(self.deps, self.release, environment, self.namespace, self.revisions)
         return TargetHistory.of(replace(self.snapshot or Snapshot(stack, self.promotion), revisions=revisions))
 
     async def save(self, status: PromotionStatus) -> None:
@@ -147,6 +148,7 @@ class Run:
             self.promotion.spec.environment_ref.name,
             cluster_of(self.namespace),
             [helm_release],
+            self.namespace,
         )
         return ledger.contents.get((helm_release, revision), "")
 

@@ -11,7 +11,7 @@ from lockflight.policy.environments.targets import (
     removal_has_begun,
     unfinished_replacements,
 )
-from lockflight.policy.environments.waves import promotion_in, promotions_in
+from lockflight.policy.environments.waves import promotion_in, promotions_at
 from lockflight.policy.live.expected import ExpectedObject, HelmAction, expected_after, with_shared_objects
 from lockflight.policy.live.manifest_comparison import affects_pods
 from lockflight.policy.plans.hooks import is_hook
@@ -53,7 +53,7 @@ def _started_promotions(deps: Deps, environment: Environment, target: TargetStat
         *promotions_revising(deps, meta.namespace, meta.name, (each.helm_release for each in target.revisions)),
     )
     own = list({p.metadata.uid: p for p in found if p.status.execution is not None}.values())
-    return sorted((p for p in promotions_in(environment, own) if _has_begun(p)), key=execution_order)
+    return sorted((p for p in promotions_at(target.namespace, own) if _has_begun(p)), key=execution_order)
 
 
 def _has_begun(promotion: Promotion) -> bool:

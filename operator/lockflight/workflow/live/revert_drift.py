@@ -281,6 +281,7 @@ async def _roll_back_drifted(  # noqa: PLR0913
         environment.metadata.name,
         cluster_of(target.namespace),
         (name for name, _ in drift.to_roll_back),
+        target.namespace,
     )
     for name, revision in drift.to_roll_back:
         await deps.fence()

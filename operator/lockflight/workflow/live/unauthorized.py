@@ -10,6 +10,7 @@ from lockflight.api.address import namespace_in
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import API_VERSION, ENVIRONMENT_LABEL, STACK_LABEL, Condition, condition
 from lockflight.api.environment import Environment
+from lockflight.api.promotion import Promotion
 from lockflight.policy.access.guard import (
     BreakGlassSession,
     GuardChange,
@@ -28,10 +29,13 @@ from lockflight.policy.changes.unauthorized import (
     record_is_full,
     record_name,
 )
+from lockflight.policy.environments.waves import removed_targets
 from lockflight.ports.errors import ConflictError
 from lockflight.ports.operator import Severity
+from lockflight.workflow.gather.passages import current_targets_and_copies
 from lockflight.workflow.live.openings import change_of_session, covering_activity, environment_of, note_opening
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.keys import Index
 from lockflight.workflow.runtime.status import write_status
 
 _MOST_APPLICATION_CHARACTERS: Final = 40
@@ -169,7 +173,14 @@ async def _record_guard_changes(
             continue
         seen_at = f"{deps.clock.now():%Y-%m-%dT%H:%M:%SZ}"
         finding = Finding(f"Namespace/{namespace.name}", str(change), change.by, seen_at)
-        running = sorted(row.application for row in current.status.targets if row.namespace == namespace.name)
+        # The status may not show a handover yet.
+        targets, copies = current_targets_and_copies(deps, current)
+        promotions = deps.store.by_index(Promotion, Index.PROMOTIONS_INTO, stack, environment)
+        removed = removed_targets(current, promotions, (*targets, *copies))
+        named = [line for each in removed if each.namespace == namespace.name for line in each.writers or ()]
+        if not change.without_writers(named).loosens:
+            continue
+        running = sorted(row.application for row in (*targets, *copies) if row.namespace == namespace.name)
         for index, application in enumerate(running):
             await record_findings(deps, current, application, [finding], warn=index == 0)
 
@@ -229,7 +240,7 @@ async def _record_break_glass(
     extending access again is a new finding."""
     until = f"{session.until:%Y-%m-%dT%H:%M:%SZ}" if session.until else ""
     finding = Finding(f"Namespace/{namespace}", f"emergency access: {session}", session.by, until)
-    running = {row.application for row in environment.status.targets if row.namespace == namespace}
+    running = {row.application for row in environment.installed if row.namespace == namespace}
     applications = sorted(running) or [_application_of(environment, namespace)]
     for index, application in enumerate(applications):
         await record_findings(deps, environment, application, [finding], warn=index == 0)

@@ -45,7 +45,7 @@ async def _digest_of_version_1(
 ) -> str | None:
     """None if version 1 could not have made this plan."""
     plan, rules = planned.plan, former_digests.rules(rules_of(effective, cluster_of(planned.plan.namespace)))
-    if rules is None or release.spec.replace or release.spec.delete_data:
+    if rules is None or plan.hands_over or release.spec.replace or release.spec.delete_data:
         return None
     stack, application = release.metadata.namespace, release.spec.application
     target = (stack, effective.name, effective.spec.tier.value, application, plan.namespace)

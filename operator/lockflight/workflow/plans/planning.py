@@ -14,6 +14,8 @@ from lockflight.api.common import STACK_LABEL
 from lockflight.api.deployer import Tool, deployer_in_plan, tool_in
 from lockflight.api.environment import Environment
 from lockflight.api.release import ChartComponent, Release
+from lockflight.api.removals import RemovalOptions
+from lockflight.policy.environments.places import why_nothing_to_remove
 from lockflight.policy.environments.revisions import newest_revision, removal_plan, revision_is_verified
 from lockflight.policy.environments.settings import drift_rules_in_plan
 from lockflight.policy.plans.adoption import adopted_elsewhere, withheld_secret
@@ -431,9 +433,12 @@ def planned_removal(
     environment: Environment,
     effective: EffectiveEnvironment,
     revisions: tuple[Revision, ...],
+    options: RemovalOptions | None = None,
 ) -> Planned | PlanProblem:
     """The plan to remove the release's application, from what is in Helm's storage."""
     stack, application = environment.metadata.namespace, release.spec.application
+    if cause := why_nothing_to_remove(environment, application, options):
+        return PlanProblem(reasons.NOTHING_TO_REMOVE, f"nothing to remove: {cause}", final=True)
     plan = removal_plan(
         stack=stack,
         environment=environment.metadata.name,
@@ -443,6 +448,7 @@ def planned_removal(
         rules=_rules_for(release, effective, environment.cluster),
         revisions=revisions,
         releases=deps.store.siblings(stack, application),
+        options=options,
     )
     return plan if isinstance(plan, PlanProblem) else Planned(plan, {}, {})
 

@@ -44,6 +44,8 @@ async def find_removals(  # noqa: PLR0913
 
     ``own_promotions``: the UIDs of those that carry it out. What one has just generated is no reason to stop halfway.
     """
+    if planned.plan.hands_over:
+        return ()
     if any(component.name not in planned.approved for component in planned.plan.components):
         # A rollback whose charts are gone.
         return ()

@@ -381,6 +381,8 @@ async def _write_intent(
     removes = promotion.spec.action is Action.REMOVE
     reason = reasons.REMOVING if removes else reasons.DEPLOYING
     verb, where = ("removing", "from") if removes else ("adopting", "in") if snapshot.adopts else ("applying", "to")
+    if promotion.spec.hands_over:
+        verb, where = "handing over", "in"
     status = enter_phase(
         status_with_gates(promotion.status, snapshot, verdicts, now),
         Phase.DEPLOYING,

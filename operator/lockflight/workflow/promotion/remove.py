@@ -9,6 +9,7 @@ from lockflight.policy.terms.plan import HelmStatus, Revision
 from lockflight.ports.helm import HelmOutcome, HelmResult
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather.gatherer import Gathered
+from lockflight.workflow.helm.deployers import stop_tools
 from lockflight.workflow.helm.interrupted import record_repeated_hooks
 from lockflight.workflow.helm.pruning import uninstall_component
 from lockflight.workflow.helm.run import Failure, Run, seal_intent, succeeded, with_causes
@@ -17,6 +18,8 @@ from lockflight.workflow.promotion.phases import finished_status, permission_rev
 from lockflight.workflow.promotion.waves import finish_cluster
 
 _REMOVED = "Removed"
+_KEPT_RUNNING = "KeptRunning"
+_DONE = (_REMOVED, _KEPT_RUNNING)
 
 
 async def remove(run: Run, gathered: Gathered, *, is_bound: bool, resumed: bool) -> datetime | None:
@@ -29,11 +32,12 @@ async def remove(run: Run, gathered: Gathered, *, is_bound: bool, resumed: bool)
             run, Failure(f"namespace {run.namespace} no longer belongs to this stack: nothing in it was changed")
         )
         return None
-    await seal_intent(run, gathered, [row.helm_release for row in run.status.components])
+    uninstalled = () if run.promotion.spec.hands_over else run.status.components
+    await seal_intent(run, gathered, [row.helm_release for row in uninstalled])
     planned = {row.helm_release: row for row in (run.status.plan.removes if run.status.plan else ())}
     failure = None
     for index, row in enumerate(reversed(run.status.components)):
-        if row.state != _REMOVED:
+        if row.state not in _DONE:
             failure = await _remove_component(run, row, planned.get(row.helm_release), first=index == 0 and not resumed)
         if failure is not None:
             break
@@ -45,15 +49,20 @@ async def remove(run: Run, gathered: Gathered, *, is_bound: bool, resumed: bool)
 
 async def _finish_removal(run: Run, failure: Failure | None) -> None:
     rows = run.status.components
-    removed = [row.helm_release for row in rows if row.state == _REMOVED]
-    remaining = [row.helm_release for row in rows if row.state != _REMOVED]
+    removed = [row.helm_release for row in rows if row.state in _DONE]
+    remaining = [row.helm_release for row in rows if row.state not in _DONE]
     now, generation = run.deps.clock.now(), run.promotion.metadata.generation
-    if failure is None:
+    hands_over = run.promotion.spec.hands_over
+    if failure is None and hands_over:
+        phase, message = Phase.SUCCEEDED, f"handed over, and kept running in {run.namespace}: {', '.join(removed)}"
+    elif failure is None:
         notes = (row.message for row in rows if row.message)
         phase, message = Phase.SUCCEEDED, "; ".join((f"removed from {run.namespace}: {', '.join(removed)}", *notes))
     else:
         phase = Phase.ABORTED if failure.aborted else Phase.FAILED
         parts = [failure.message, f"removed: {', '.join(removed) or 'nothing'}", f"left: {', '.join(remaining)}"]
+        if hands_over:
+            parts = [failure.message, "nothing was deleted, and it is still managed here"]
         message = f"{'; '.join(parts)}; remove it again, or promote what should run there"
     await run.save(finished_status(run.status, phase, phase.value, message, now, generation=generation))
     run.announce(phase, message)
@@ -63,7 +72,7 @@ async def _finish_removal(run: Run, failure: Failure | None) -> None:
 async def _remove_component(
     run: Run, row: ComponentStatus, planned: RemovedStatus | None, *, first: bool
 ) -> Failure | None:
-    """Uninstall one Helm release if it is still the one in the approved plan."""
+    """Uninstall one Helm release, or hand it over, if it is still the one in the approved plan."""
     name = row.helm_release
     if run.running.aborted.is_set():
         return Failure(run.running.abort_message, aborted=True)
@@ -81,6 +90,8 @@ async def _remove_component(
             f"{name} is at revision {top.revision}, which is not the one in the approved plan: it is left as it is"
         )
     await run.fence()
+    if run.promotion.spec.hands_over:
+        return await _hand_over(run, row)
     kept: list[str] = []
     result = await _uninstall(run, name, kept)
     is_done, aborted = succeeded(result), run.running.aborted.is_set()
@@ -91,6 +102,15 @@ async def _remove_component(
         return None
     problem = f"{run.running.abort_message} while removing" if aborted else "could not remove"
     return Failure(f"{problem} {name}: {result.message}", aborted=aborted)
+
+
+async def _hand_over(run: Run, row: ComponentStatus) -> Failure | None:
+    """Nothing in the target is touched. Argo CD and Flux are unpinned, or they would undo the next deployer's work."""
+    if (failure := await stop_tools(run.deps, run.component(row.helm_release), run.timeout)) is not None:
+        return Failure(f"could not hand over {row.helm_release}: {failure.message}")
+    run.note(row.name, _KEPT_RUNNING, revision=0, message="")
+    await run.save(run.status)
+    return None
 
 
 def _is_as_planned(top: Revision, planned: RemovedStatus) -> bool:

@@ -110,6 +110,8 @@ def application_entries(promotion: Promotion, application: str) -> Iterable[tupl
     """
     stack = promotion.metadata.namespace
     yield Index.PROMOTIONS_OF_APPLICATION, stack, application
+    if promotion.spec.left_in:
+        return
     yield Index.PROMOTIONS_INTO_TARGET, stack, target_value(application, promotion.spec.environment_ref.name)
     if promotion.spec.action is Action.ROLLBACK:
         yield Index.ROLLBACKS_OF_APPLICATION, stack, application
@@ -319,7 +321,8 @@ def _of_status(obj: AnyObject) -> object:
             drift = tuple(each.digest for each in obj.status.drift if each.digest)
             servers = obj.status.metrics_servers, obj.status.git_servers
             soaks = tuple((row.digest, each) for row in obj.status.health or () for each in interruptions_of(row))
-            return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks
+            places = obj.status.removed_targets, tuple((e.release, e.namespace) for e in obj.status.left_behind or ())
+            return obj.status.approvals, obj.status.governance, servers, invalid_queries(obj), drift, soaks, places
         case ReleaseCalendar():
             return obj.status.approvals, obj.status.governance
         case Cluster():

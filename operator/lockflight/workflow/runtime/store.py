@@ -166,6 +166,8 @@ class Store:
 
         Returns the same tuple until one of them changes.
         """
+        if promotion.spec.left_in:
+            return TargetPromotions(())
         stack, environment = promotion.metadata.namespace, promotion.spec.environment_ref.name
         application = application_of(self, promotion) or ""
         place, of_deleted = (
