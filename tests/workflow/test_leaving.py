@@ -175,7 +175,7 @@ async def test_the_tool_is_unpinned_and_nothing_is_deleted(tool: str) -> None:
 
 async def test_the_new_name_waits_for_the_handover_and_the_old_one_cannot_touch_it(fake: FakeWorld) -> None:
     assert await promoted(fake, await renamed(fake), "rename") == "Waiting"
-    assert "remove payments --env integration --keep-running" in await fake.succeeded_message("rename")
+    assert "remove payments --keep-running --env integration" in await fake.succeeded_message("rename")
     await hand_over(fake)
     assert await targets(fake) == [("shop-1.1.0", TARGET)]
     assert await alarms(fake) == []
@@ -209,6 +209,17 @@ async def test_another_name_is_no_way_around_a_hold_or_to_a_lower_version(fake: 
     await fake.edit("Environment", "integration", applications={})
     assert await promoted(fake, await renamed(fake, "0.9.0"), "rename") == "Rejected"
     assert await fake.gate("rename", "Version") == "Downgrade"
+
+
+async def test_a_failed_renaming_does_not_return_across_an_irreversible_release(fake: FakeWorld) -> None:
+    fake.helm.fail("payments-app")
+    assert await promoted(fake, await fake.release("1.2.0", irreversible=["app"]), "migrates") == "Failed"
+    await hand_over(fake, "payments-1.2.0")
+    await promoted(fake, await renamed(fake, "1.1.0"), "lower")
+    assert await fake.gate("lower", "Version") == "Downgrade"
+    fake.helm.fail("payments-app")
+    assert await promoted(fake, await renamed(fake, "1.3.0"), "rename") == "Failed"
+    assert not {("rollback", "payments-app"), ("uninstall", "payments-app")} & set(fake.helm.calls)
 
 
 async def test_a_failed_renaming_returns_to_what_ran_and_can_be_repeated(fake: FakeWorld) -> None:

@@ -1,15 +1,17 @@
 """The target of an application moves to another namespace or cluster."""
 
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
+from lockflight.ports.errors import RefusedError
 from tests.workflow.bank import BOARD
 from tests.workflow.company import live
 from tests.workflow.test_drift import scaled
 from tests.workflow.test_leaving import FOR_HIGH_RISK, KEEP, alarms, promoted, targets
 from tests.workflow.test_waves import regions, versions
-from tests.workflow.world import INTEGRATION, FakeWorld
+from tests.workflow.world import INTEGRATION, SMOKE, FakeWorld
 
 OLD, NEW = "payments-integration", "live-integration"
 
@@ -122,6 +124,21 @@ async def test_a_copy_outlasts_its_application_but_not_its_namespace(fake: FakeW
     del fake.cluster.namespaces[OLD]
     await fake.restart()
     assert (await left_behind(fake))["status"] == "False"
+
+
+async def test_the_old_copy_stays_until_the_new_one_is_verified(fake: FakeWorld) -> None:
+    await fake.edit("Environment", "integration", exit=SMOKE, onFailure="Hold")
+    fake.helm.fail_test("payments-app")
+    assert await promoted(fake, await fake.release("1.2.0"), "move") == "Failed"
+    await promoted(fake, "payments-1.1.0", "copy", action="Remove", removal={"leftIn": OLD})
+    assert await fake.gate("copy", "Binding") == "TargetMoved"
+
+
+async def test_it_says_how_the_deployer_gets_its_rights_back(fake: FakeWorld, monkeypatch: pytest.MonkeyPatch) -> None:
+    await promoted(fake, "payments-1.1.0", "move")
+    monkeypatch.setattr(fake.helm, "revisions", AsyncMock(side_effect=RefusedError("cannot impersonate")))
+    await promoted(fake, "payments-1.1.0", "copy", action="Remove", removal={"leftIn": OLD})
+    assert f"adds {OLD} to formerNamespaces of integration" in await fake.succeeded_message("copy")
 
 
 async def test_a_target_can_move_back(fake: FakeWorld) -> None:

@@ -267,7 +267,10 @@ def _raised(app: Session, request: RollbackRequest, taken_names: set[str]) -> Ma
         raise CliError(msg, advice="create it with --reason and --assessment, or choose one with --change")
     release, environment = request.release.metadata.name, request.target.metadata.name
     verb, suffix = (removal_verb(request.removal), "remove") if request.removes else ("back to", "back")
-    command = f"lockflight -n {app.namespace} promote {release} --env {environment}"
+    is_copy = request.removal is not None and request.removal.left_in
+    # The version of an old copy may be lower than the one that runs.
+    running = request.target.targets_of(request.release.spec.application) if is_copy else ()
+    command = f"lockflight -n {app.namespace} promote {running[0].release if running else release} --env {environment}"
     plan = {"strategy": Strategy.ROLL_FORWARD, "steps": list(request.steps) or [*_before_return(request), command]}
     if not request.removes and not request.steps:
         plan = {"strategy": Strategy.HELM_ROLLBACK, "steps": []}

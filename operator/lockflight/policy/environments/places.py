@@ -25,6 +25,16 @@ def why_nothing_to_remove(environment: Environment, application: str, options: R
     return None
 
 
+def how_to_regain_access(environment: Environment | None, namespace: str) -> str | None:
+    """The advice for a place from which a target has moved, and which the stack's chart no longer knows by itself."""
+    if environment is None or not any(
+        r.namespace == namespace and environment.has_moved(r) for r in environment.installed
+    ):
+        return None
+    name = environment.metadata.name
+    return f"the platform team adds {namespace} to formerNamespaces of {name} in the values of the stack's chart"
+
+
 def describe_left_behind(environment: Environment, application: str | None = None) -> Iterator[str]:
     """Each place that the spec no longer names and in which something is installed, with the next step."""
     stack, name = environment.metadata.namespace, environment.metadata.name
@@ -41,7 +51,8 @@ def describe_left_behind(environment: Environment, application: str | None = Non
     )
     for row in copies_of(environment, application):
         yield (
-            f"a copy of {row.release} was left behind in {row.namespace}: to remove it, run lockflight -n {stack} "
+            f"a copy of {row.release} was left behind in {row.namespace}: to remove it, have the platform team "
+            f"keep that in formerNamespaces of the stack's chart, and run lockflight -n {stack} "
             f"remove {row.application} --env {name} --left-in {row.namespace}"
             + " --reason WHY --assessment RISK"
             * needs_change

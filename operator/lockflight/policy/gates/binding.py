@@ -10,6 +10,7 @@ from lockflight.api.deployer import tool_in
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.handovers import former_names, was_handed_over
+from lockflight.policy.environments.places import how_to_regain_access
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.gates.tool_settings import with_tool_settings
 from lockflight.policy.plans.canary_problems import unsupported_canaries
@@ -31,7 +32,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if isinstance(s.plan, PlanProblem) and s.plan.reason == reasons.CLUSTER_NOT_LISTED:
         return denied(s.plan.reason, s.plan.message)
     closed = (
-        _check_place(inputs, target)
+        _check_place(inputs, target, recheck_at)
         or _check_namespace(inputs, target, recheck_at)
         or _check_permissions(inputs, target, recheck_at)
     )
@@ -94,16 +95,11 @@ def _check_permissions(inputs: GateInput, target: str, recheck_at: datetime) -> 
             recheck_at,
         )
     if not inputs.snapshot.deployer_has_access:
-        environment = inputs.environment
-        is_former = any(row.namespace == target and environment.has_moved(row) for row in environment.installed)
-        missing = (
-            f"{target} to formerNamespaces of {environment.metadata.name} in the values of the stack's chart"
-            if is_former
-            else "the RoleBinding that lockflight stack init STACK prints"
-        )
+        usual = "the platform team adds the RoleBinding that lockflight stack init STACK prints"
+        advice = how_to_regain_access(inputs.environment, target) or usual
         return waiting(
             reasons.DEPLOYER_LACKS_PERMISSIONS,
-            f"user {deployer_user(target)} may not install Helm releases in {target}: the platform team adds {missing}",
+            f"user {deployer_user(target)} may not install Helm releases in {target}: {advice}",
             recheck_at,
         )
     return None
@@ -153,13 +149,13 @@ def _claimed(inputs: GateInput, subject: str, owner: str, recheck_at: datetime) 
     return waiting(
         reasons.CLAIMED_BY_OTHER_APPLICATION,
         f"{problem}: correct releaseName in a new version or, to rename {owner} to {inputs.release.spec.application}, "
-        f"run lockflight -n {inputs.snapshot.stack} remove {owner} --env {inputs.effective.name} --keep-running"
+        f"run lockflight -n {inputs.snapshot.stack} remove {owner} --keep-running --env {inputs.effective.name}"
         f"{for_change}",
         recheck_at,
     )
 
 
-def _check_place(inputs: GateInput, target: str) -> Verdict | None:
+def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdict | None:
     """Only a deployment follows a target that has moved, and only one that somebody asks for ends a handover."""
     s, application, name = inputs.snapshot, inputs.release.spec.application, inputs.effective.name
     if inputs.rollback and (row := inputs.environment.moving_from(application)) is not None:
@@ -168,6 +164,9 @@ def _check_place(inputs: GateInput, target: str) -> Verdict | None:
             f"{row.release} runs in {row.namespace}, but the target has moved to {target}, where a rollback would "
             f"leave it running: restore spec.target of {name}",
         )
+    if s.promotion.spec.left_in and not all(each.verified_at for each in inputs.environment.targets_of(application)):
+        message = f"{application} is not verified in its new place, so the copy in {target} may still be needed"
+        return waiting(reasons.TARGET_MOVED, f"{message}: complete the move first", recheck_at)
     if s.adopts and (former := former_names(inputs.environment, inputs.release)):
         message = f"it has run in {name} as {former[0]}, so it cannot get a starting point: deploy a new version"
         return denied(reasons.NO_LONGER_MANAGED, message)

@@ -13,6 +13,7 @@ from lockflight.api.environment import Environment, EnvironmentSpec, TargetStatu
 from lockflight.api.environment_rules import DriftState
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
+from lockflight.policy.environments.places import how_to_regain_access
 from lockflight.policy.environments.pruning import by_identity, identity
 from lockflight.policy.environments.settings import accepted_additions, drift_ignored_fields, image_registries
 from lockflight.policy.environments.targets import (
@@ -70,7 +71,13 @@ async def read_revisions(  # noqa: PLR0913
 
     ``current`` is the promotion that is executing; its status may not be written yet. Raises PortError.
     """
-    revisions = await deps.helm.revisions(namespace, application, fresh=fresh, adopted=adopted)
+    try:
+        revisions = await deps.helm.revisions(namespace, application, fresh=fresh, adopted=adopted)
+    except RefusedError as error:
+        if advice := how_to_regain_access(deps.store.get(Environment, stack, environment), namespace):
+            msg = f"{error}: {advice}"
+            raise RefusedError(msg) from error
+        raise
     return without_labels_of_others(deps, stack, environment, cluster_of(namespace), revisions, current, namespace)
 
 
