@@ -244,3 +244,13 @@ def test_what_a_tool_changes_or_must_not_get_is_named(deployer: DeployerType) ->
     draft = draft_components([_deployed({"key": "hunter2"})], builder, Goal("shop", "shop", "uat", "0.0.1", deployer))
     assert ("replaces the pods of Deployment web" in str(draft.losses)) == (deployer is DeployerType.FLUX)
     assert ("the value of key is also in" in str(draft.losses)) == (deployer is DeployerType.FLUX)
+
+
+@pytest.mark.parametrize("pattern", ["sh*", "{shop,billing}", r"sho\p"])
+def test_what_a_project_denies_stays_denied_however_its_pattern_is_written(pattern: str) -> None:
+    project = yaml.safe_load(PROJECT.replace("team/shop, deny", f'"team/{pattern}", deny'))
+    project["spec"]["syncWindows"] = [{"kind": "deny", "applications": [pattern]}]
+
+    entry = OldProject(project, [yaml.safe_load(APPLICATION)], {"policy.csv": RBAC}).entry()
+
+    assert (entry["roles"]["reader"]["allow"], len(entry["syncWindows"])) == (["get"], 1)

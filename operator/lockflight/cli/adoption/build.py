@@ -10,7 +10,6 @@ import tarfile
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from fnmatch import fnmatchcase
 from pathlib import Path
 from tempfile import mkdtemp
 from typing import IO, Any, Final
@@ -38,6 +37,7 @@ from lockflight.policy.plans.manifests import objects_in
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.policy.plans.yaml import YamlError, read_documents
 from lockflight.policy.tools.objects import annotation, at
+from lockflight.policy.tools.settings.patterns import glob
 
 _SECONDS: Final = 300
 _SUBSTITUTE: Final = "kustomize.toolkit.fluxcd.io/substitute"
@@ -246,7 +246,7 @@ def _entries(root: Path, folder: Path, selection: Folder) -> Iterator[Path]:
         if entry.name.startswith(".") or entry.is_symlink():
             continue
         if not entry.is_dir():
-            is_selected = _matches(name, selection.include or "*") and not _matches(name, selection.exclude)
+            is_selected = glob(selection.include or "*").matches(name) and not glob(selection.exclude).matches(name)
             if is_selected and entry.suffix == ".jsonnet":
                 msg = f"{name} is Jsonnet: run that in CI, and release its output with release create --take-over"
                 raise CliError(msg)
@@ -256,13 +256,6 @@ def _entries(root: Path, folder: Path, selection: Folder) -> Iterator[Path]:
             yield entry
         elif selection.recurse:
             yield from _entries(root, entry, selection)
-
-
-def _matches(name: str, pattern: str) -> bool:
-    """Argo CD's patterns may have alternatives, as in ``{*.yaml,*.yml}``."""
-    if found := re.search(r"\{([^{}]*)\}", pattern):
-        return any(_matches(name, pattern.replace(found[0], each, 1)) for each in found[1].split(","))
-    return fnmatchcase(name, pattern)
 
 
 def _finished(obj: Manifest, part: Part) -> Manifest:

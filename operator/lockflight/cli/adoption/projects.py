@@ -4,16 +4,17 @@ Of a role's rights, only reading, logs, and syncing come along: a sync can only 
 form of policies and windows is that of argoproj/argo-cd: pkg/apis/application/v1alpha1/types.go.
 """
 
-import csv
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from lockflight.api.common import Manifest
 from lockflight.cli.adoption.origin import title
 from lockflight.policy.tools.objects import at
+from lockflight.policy.tools.settings.patterns import Pattern, glob, regex
+from lockflight.policy.tools.settings.rbac import policy_fields, policy_lines
+from lockflight.policy.tools.settings.windows import window_applies
 
 _RIGHTS: Final = {"get": ("applications", "get"), "logs": ("logs", "get"), "sync": ("applications", "sync")}
 """By their names in the values ``argoCD.projects``: resource and action in Argo CD's policies."""
@@ -56,7 +57,7 @@ class OldProject:
         windows = [
             {**{key: value for key, value in window.items() if key not in _WINDOW_SELECTORS}, "applications": ["*"]}
             for window in self.project["spec"].get("syncWindows") or ()
-            if any(_applies(window, application) for application in self.applications)
+            if any(window_applies(window, application) for application in self.applications)
         ]
         entry = {**view_metadata(self.project), "roles": roles, "syncWindows": windows}
         return {key: value for key, value in entry.items() if value}
@@ -83,11 +84,6 @@ class OldProject:
         return self.project["spec"].get("roles") or ()
 
     @property
-    def _lines(self) -> list[str]:
-        texts = (text for key, text in sorted(self.rbac.items()) if re.fullmatch(r"policy\.(.+\.)?csv", key))
-        return [line for text in texts for line in text.splitlines()]
-
-    @property
     def _objects(self) -> list[str]:
         """The Applications, as policies name them."""
         project = self.project["metadata"]
@@ -99,37 +95,33 @@ class OldProject:
 
     def _groups(self, role: Manifest) -> list[str]:
         subject = f"proj:{self.project['metadata']['name']}:{role['name']}"
-        assigned = (fields[1] for fields in _fields(self._lines) if fields[0] == "g" and fields[2:] == [subject])
+        lines = map(policy_fields, policy_lines(self.rbac))
+        assigned = (fields[1] for fields in lines if fields[2:] == [subject] and fields[0] == "g")
         return list(dict.fromkeys((*(role.get("groups") or ()), *assigned)))
 
     def _rights(self, policies: Sequence[_Policy], objects: Sequence[str] = ()) -> list[str]:
         """Those that hold for all ``objects``, by default for all Applications, because they share the new project."""
 
         def allows(resource: str, action: str, obj: str) -> bool:
-            effects = {
-                policy.effect
-                for policy in policies
-                if all(map(self._matches, (resource, action, obj), (policy.resource, policy.action, policy.obj)))
-            }
-            return effects == {"allow"}
+            return {each.effect for each in policies if self._decides(each, (resource, action, obj))} == {"allow"}
 
         objects = objects or self._objects
         return [name for name, right in _RIGHTS.items() if all(allows(*right, obj) for obj in objects)]
 
-    def _matches(self, text: str, pattern: str) -> bool:
-        if self.rbac.get("policy.matchMode") != "regex":
-            return fnmatchcase(text, pattern)
-        try:
-            return re.search(pattern, text) is not None
-        except re.error:
-            return False
+    def _pattern(self, text: str) -> Pattern:
+        return regex(text) if self.rbac.get("policy.matchMode") == "regex" else glob(text)
+
+    def _decides(self, policy: _Policy, request: Sequence[str]) -> bool:
+        """A pattern that is not understood denies everything, and allows nothing."""
+        matches = Pattern.matches if policy.effect == "allow" else Pattern.may_match
+        return all(map(matches, map(self._pattern, (policy.resource, policy.action, policy.obj)), request))
 
     def _role_note(self, role: Manifest, carried: Manifest | None) -> str:
         """Empty for a role that has nothing to do with the Applications."""
         granted = dict.fromkeys(
             (policy.resource, policy.action)
             for policy in _policies(role.get("policies") or ())
-            if policy.effect == "allow" and any(self._matches(obj, policy.obj) for obj in self._objects)
+            if policy.effect == "allow" and any(self._pattern(policy.obj).may_match(obj) for obj in self._objects)
         )
         if not granted:
             return ""
@@ -144,7 +136,7 @@ class OldProject:
 
     def _global_lines(self, new_project: str) -> Iterator[str]:
         by_subject: dict[str, list[_Policy]] = {}
-        for policy in _policies(self._lines):
+        for policy in _policies(policy_lines(self.rbac)):
             by_subject.setdefault(policy.subject, []).append(policy)
         for subject, policies in by_subject.items():
             kept = self._rights(policies, [f"{new_project}/any"])
@@ -163,25 +155,6 @@ def view_metadata(obj: Manifest) -> dict[str, dict[str, str]]:
     }
 
 
-def _fields(lines: Iterable[str]) -> Iterator[list[str]]:
-    for line in filter(None, map(str.strip, lines)):
-        yield [field.strip() for field in next(csv.reader([line], skipinitialspace=True))]
-
-
-def _policies(lines: Iterable[str]) -> list[_Policy]:
-    return [_Policy(*fields[1:]) for fields in _fields(lines) if fields[0] == "p" and len(fields) == 6]
-
-
-def _applies(window: Manifest, application: Manifest) -> bool:
-    destination = application["spec"].get("destination") or {}
-    candidates = {
-        "applications": [application["metadata"]["name"]],
-        "namespaces": [destination.get("namespace")],
-        "clusters": [destination.get("name"), destination.get("server")],
-    }
-    matches = [
-        any(fnmatchcase(text, pattern) for text in filter(None, texts) for pattern in window[field])
-        for field, texts in candidates.items()
-        if window.get(field)
-    ]
-    return any(matches) and (all(matches) or not window.get("andOperator"))
+def _policies(texts: Iterable[str]) -> list[_Policy]:
+    lines = (policy_fields(line) for text in texts for line in text.split("\n"))
+    return [_Policy(*fields[1:]) for fields in lines if len(fields) == 6 and fields[0] == "p"]

@@ -86,7 +86,7 @@ class _Policy:
         self._denied: dict[str, list[_Rule]] = defaultdict(list)
         self._roles: dict[str, set[str]] = defaultdict(set)
         for line in lines:
-            match _fields(line):
+            match policy_fields(line):
                 case ["g", subject, role]:
                     self._roles[subject].add(role)
                 case ["p", subject, resource, action, obj, "allow" | "deny" as effect]:
@@ -111,8 +111,7 @@ class _Policy:
 def missing_denials(rbac: Mapping[str, str], config: Mapping[str, str], project: Manifest) -> dict[str, list[str]]:
     """By subject, the rules that have to be added. ``rbac`` is the data of argocd-rbac-cm, ``config`` of argocd-cm."""
     is_regex, name = rbac.get("policy.matchMode") == "regex", text_at(project, "metadata", "name")
-    texts = (text for key, text in sorted(rbac.items()) if key.startswith("policy.") and key.endswith(".csv"))
-    lines = [line for text in texts for line in text.split("\n")]
+    lines = policy_lines(rbac)
     # The default role is judged without the project's rules, and so is everybody if one of them is malformed.
     policies = [_Policy(each, is_regex=is_regex) for each in (lines, [*lines, *_lines_of(project)])]
     missing: dict[str, list[str]] = defaultdict(list)
@@ -122,13 +121,20 @@ def missing_denials(rbac: Mapping[str, str], config: Mapping[str, str], project:
     return dict(missing)
 
 
+def policy_lines(rbac: Mapping[str, str]) -> list[str]:
+    """The lines of all policies in the data of argocd-rbac-cm."""
+    texts = (text for key, text in sorted(rbac.items()) if key.startswith("policy.") and key.endswith(".csv"))
+    return [line for text in texts for line in text.split("\n")]
+
+
 def _lines_of(project: Manifest) -> Iterator[str]:
     for role in at(project, "spec", "roles") or ():
         for text in role.get("policies") or ():
             yield from text.split("\n")
 
 
-def _fields(line: str) -> list[str]:
+def policy_fields(line: str) -> list[str]:
+    """The fields of a line of a policy; none if it is malformed."""
     try:
         fields = next(csv.reader([line.strip().replace("\t", " ")], skipinitialspace=True), list[str]())
     except csv.Error:

@@ -83,7 +83,7 @@ def windows_for(application: Manifest, projects: Sequence[Manifest]) -> Windows:
         namespace, name = text_at(project, "metadata", "namespace"), text_at(project, "metadata", "name")
         for position, spec in enumerate(at(project, "spec", "syncWindows") or ()):
             try:
-                if _applies(spec, application):
+                if window_applies(spec, application):
                     found.append(_window(namespace, name, position, spec))
             except ValueError as error:
                 msg = f"spec.syncWindows[{position}] of AppProject {namespace}/{name} is invalid: {error}"
@@ -158,7 +158,8 @@ def _blocking(windows: Windows, when: datetime) -> Windows:
     return tuple(each for each in deciding if not each.allows_manual_sync)
 
 
-def _applies(spec: Manifest, application: Manifest) -> bool:
+def window_applies(spec: Manifest, application: Manifest) -> bool:
+    """Whether an entry of ``spec.syncWindows`` may select the Application."""
     destination = at(application, "spec", "destination")
     values = {
         "applications": [text_at(application, "metadata", "name")],
