@@ -25,6 +25,7 @@ from lockflight.cli.objects import create as make
 from lockflight.cli.objects import first_problem, get, list_all, missing_operator, wait_for
 from lockflight.cli.options import release_version, timeout_option
 from lockflight.cli.promote import describe_result
+from lockflight.cli.release_names import with_inherited_names
 from lockflight.cli.releasespec import (
     Origin,
     build,
@@ -88,7 +89,7 @@ def release() -> None:
     "release_names",
     metavar="[COMPONENT=]NAME",
     multiple=True,
-    help="Name of a component's Helm release, as after an adoption; repeat. [default: APPLICATION-COMPONENT]",
+    help="Name of a component's Helm release; repeat. [default: the one that runs, or APPLICATION-COMPONENT]",
 )
 @click.option(
     "--requires",
@@ -245,7 +246,7 @@ def create(
             take_over=take_over,
             deletable=deletable,
         )
-        spec = with_release_names(spec, release_names)
+        spec = with_inherited_names(app, with_release_names(spec, release_names))
     except ValidationError as problem:
         raise click.UsageError(first_problem(problem)) from problem
     if built is not None:
@@ -308,7 +309,8 @@ def _existing_release(app: App, name: str, spec: ReleaseSpec) -> Manifest | None
         return app.api.get(RELEASE, app.namespace, name)
     except NotFoundError:
         for item in app.api.list(RELEASE, app.namespace):
-            if (item["spec"].get("application"), item["spec"].get("version")) == (spec.application, spec.version):
+            identity = [item["spec"].get(key) for key in ("application", "version", "adopts")]
+            if identity == [spec.application, spec.version, spec.adopts]:
                 return item
     return None
 
