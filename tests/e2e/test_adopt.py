@@ -4,7 +4,7 @@ import json
 
 import yaml
 
-from tests.e2e.stack import EVIDENCE, Stack, eventually
+from tests.e2e.stack import Stack, eventually
 
 ENVIRONMENTS = [{"name": "integration", "tier": "Integration", "spec": {"autoPromote": False}}]
 
@@ -28,11 +28,7 @@ def test_an_existing_helm_release_is_adopted_and_later_removed(stack: Stack) -> 
     assert drafted.returncode == 0, drafted.stderr
     drafts = {obj["kind"]: obj for obj in yaml.safe_load_all(drafted.stdout) if obj}
     release = drafts["Release"]["metadata"]["name"]
-    known = {
-        "source": {"branch": "main", "tag": "v1.0.0"},
-        "evidence": [{"type": kind, "result": "Passed"} for kind in EVIDENCE],
-    }
-    stack.create("Release", release, {**drafts["Release"]["spec"], **known})
+    stack.create("Release", release, drafts["Release"]["spec"])
 
     stack.wait_for_phase(stack.promote(release, "integration"), "Succeeded")
     assert [row["revision"] for row in stack.revisions(target, "billing")] == [1, 2]

@@ -3,7 +3,6 @@
 import re
 import shlex
 from collections.abc import Iterator
-from pathlib import Path
 
 from tests.e2e.stack import Stack, eventually
 
@@ -17,11 +16,8 @@ def steps_in(printed: str) -> Iterator[tuple[str, list[list[str]]]]:
 
 
 def approve_change(stack: Stack, text: str) -> None:
-    """Create the change with the command in the step's text, and approve it."""
-    created = stack.lockflight(*text.partition("Begin with: lockflight ")[2].split(), person="jo")
-    assert created.returncode == 0, created.stderr
-    (change,) = (obj["metadata"]["name"] for obj in stack.objects("lfchg"))
-    approve_plan(stack, change)
+    """Approve the change that the step's text names."""
+    approve_plan(stack, text.split()[-1])
 
 
 def approve_plan(stack: Stack, change: str) -> None:
@@ -32,11 +28,13 @@ def approve_plan(stack: Stack, change: str) -> None:
 
 def run_command(stack: Stack, program: str, *arguments: str) -> None:
     """Run one command of a step: lockflight as a developer, and the others as an administrator."""
-    if program == "lockflight":
+    if "|" in arguments:
+        pipe = arguments.index("|")
+        printed = stack.lockflight(*arguments[:pipe], person="admin")
+        assert printed.returncode == 0, printed.stderr
+        stack.cluster.kubectl(*arguments[pipe + 2 :], stdin=printed.stdout)
+    elif program == "lockflight":
         done = stack.lockflight(*arguments, "--timeout=2m", person="jo")
         assert done.returncode == 0, done.stdout + done.stderr
-    elif program == "rm":
-        for file in arguments:
-            Path(file).unlink()
     else:
         stack.cluster.kubectl(*arguments)

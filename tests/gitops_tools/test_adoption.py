@@ -172,7 +172,7 @@ def test_the_printed_steps_replace_no_pod(
     assert "Secret db stays as it is" in drafted.stdout
     assert not any("hunter2" in file.read_text() for file in (tmp_path / "adopted").iterdir())
     for text, commands in steps_in(drafted.stdout):
-        if "BY HAND: Have a change approved" in text:
+        if "BY HAND: Have the change approved" in text:
             approve_change(stack, text)
         elif "BY HAND" in text:
             assert f"{stack.name}-parent" in text

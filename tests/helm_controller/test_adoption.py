@@ -177,7 +177,8 @@ def test_a_release_with_its_history_in_another_namespace_is_upgraded(stack: Stac
     storage = f"{stack.name}-storage"
     stack.kubectl("create", "namespace", storage)
     team.deploy("HelmRepository", releaseName="legacy", targetNamespace=team.target, storageNamespace=storage)
-    assert "runs the upgrade hooks Job legacy-upgrade" in team.adopt(deployer, "Production")
+    team.adopt(deployer, "Production")
+    assert [job["metadata"]["name"] for job in stack.objects("jobs", namespace=team.target)] == ["legacy-install"]
     assert stack.objects("secrets", namespace=storage) == []
     team.upgrade_and_roll_back("production")
 

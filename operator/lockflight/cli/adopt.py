@@ -1,39 +1,34 @@
-"""``adopt``: drafts a Release and an Environment for existing Helm releases, or for objects of Argo CD and Flux."""
+"""``adopt``: its options, and the choice among its forms, which are in the package ``adoption``."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
-from urllib.parse import quote, urlencode
 
 import click
 
-from lockflight.api.common import API_VERSION, Tier
-from lockflight.api.environment import Environment
-from lockflight.api.release import Release
-from lockflight.cli import output
-from lockflight.cli.adoption.command import Options, adopt_tool_objects
-from lockflight.cli.adoption.draft import images_by_tag, restart_warning
-from lockflight.cli.adoption.helm_record import read_record
+from lockflight.api.common import Tier
+from lockflight.cli.adoption.command import Options, adopt_tool_objects, print_secrets, values_secret
+from lockflight.cli.adoption.single import SingleOptions, adopt_namespace
+from lockflight.cli.adoption.steps import HELM_RECORDS, SECRET_VALUES
+from lockflight.cli.adoption.team import TeamOptions, adopt_team
+from lockflight.cli.adoption.withheld import Secrecy
 from lockflight.cli.app import App, command_options, pass_app
-from lockflight.cli.commands import CliError, Command, ForbiddenError
+from lockflight.cli.commands import Command
 from lockflight.cli.manifests.programs import Registry
-from lockflight.cli.options import ROOT, release_version, root_option
+from lockflight.cli.options import release_version, root_option
+from lockflight.cli.releasespec import pair
 from lockflight.cli.stack import group_prefix_option
 from lockflight.cli.stack_deployers import deployer_options, plain_http_option
-from lockflight.cli.stack_values import LabelType
-from lockflight.policy.terms.plan import PROMOTION_LABEL
-from lockflight.policy.terms.versions import parse_chart_version, version_order
+from lockflight.cli.stack_values import LabelType, read_stack
 
-_PLACEHOLDER: Final = "oci://registry.example/charts"
-_SEMVER: Final = re.compile(r"^v?([0-9]+\.[0-9]+\.[0-9]+)$")
+_ONLY_WITH_FROM: Final = ("deployer", "repository", "tool_namespace", "push", "clones", "cluster", "document")
 
 
 @dataclass(frozen=True, slots=True)
 class HelmRelease:
-    """A Helm release in Helm's storage."""
+    """A Helm release in Helm's storage. Only kept for callers of released versions: see ``HelmRecord``."""
 
     name: str
     chart: str
@@ -44,18 +39,36 @@ class HelmRelease:
 
 
 @click.command(cls=Command)
-@click.argument("target", metavar="NAMESPACE")
-@click.option("--env", "environment", required=True, metavar="NAME", help="Name of the new environment.")
-@click.option("--tier", type=click.Choice([t.value for t in Tier]), required=True, help="Its tier.")
-@click.option("--application", help="Name of the application that the Helm releases form. [default: the stack's name]")
+@click.argument("namespaces", metavar="[NAMESPACE]...", nargs=-1)
+@click.option("--check", is_flag=True, help="Only say of each service whether it can be adopted. Write no file.")
+@click.option(
+    "--stack-values",
+    metavar="FILE",
+    multiple=True,
+    help="Values of the stack's chart, such as the team's file of process init; repeat. The applications are added.",
+)
+@click.option(
+    "--env",
+    "environments",
+    metavar="NAME[=NAMESPACE]",
+    multiple=True,
+    help="An environment and its namespaces, such as 'uat={application}-uat'; repeat. With --tier, only its name.",
+)
+@click.option("--tier", type=click.Choice([t.value for t in Tier]), help="For one application: the tier of --env.")
+@click.option("--application", type=LabelType(), help="With --tier: name of the application. [default: the stack's]")
 @click.option(
     "--version",
     callback=release_version,
-    help="Version of the release. [default: the charts' highest appVersion; 0.0.N with --from]",
+    help="Version of the releases. [default: from the image's tag or the chart; 0.0.N with --from]",
 )
-@click.option("--charts", metavar="oci://…", help="OCI registry and path of the charts.")
-@click.option("--repo", metavar="URL", help="Chart repository, if the charts are not in an OCI registry.")
-@click.option("--only", metavar="HELM_RELEASE", multiple=True, help="Adopt only this Helm release; repeat, in order.")
+@click.option("--charts", metavar="oci://…", multiple=True, help="OCI registry and path of charts; repeat.")
+@click.option("--repo", metavar="URL", multiple=True, help="Chart repository; repeat.")
+@click.option(
+    "--only", metavar="NAME", multiple=True, help="Adopt only this service or Helm release; repeat, in order."
+)
+@click.option("--secret", metavar="PATH", multiple=True, help="Also withhold this value, such as 'smtp.*'; repeat.")
+@click.option("--public", metavar="PATH", multiple=True, help="Do not withhold this value; repeat.")
+@click.option("--allow-add-ons", is_flag=True, help="Let the environments allow the charts' cluster-scoped objects.")
 @click.option(
     "--from",
     "objects",
@@ -65,7 +78,18 @@ class HelmRelease:
 )
 @deployer_options("the tool of --from")
 @click.option("--cluster", type=LabelType(), help="With --from: the Cluster to which a central Argo CD deploys it.")
-@click.option("--target-context", metavar="NAME", help="Context of that cluster, for the steps. [default: --cluster]")
+@click.option(
+    "--target-context",
+    metavar="[CLUSTER=]NAME",
+    multiple=True,
+    help="Context of a further cluster; repeat. [default: the name of the Cluster]",
+)
+@click.option(
+    "--print",
+    "document",
+    type=click.Choice([SECRET_VALUES, HELM_RECORDS]),
+    help="With --from: only print these Secrets, which a step pipes to kubectl.",
+)
 @click.option("--push", metavar="oci://HOST/PATH", help="With --from: registry for charts and manifests from Git.")
 @plain_http_option
 @click.option(
@@ -80,7 +104,7 @@ class HelmRelease:
     type=click.Path(file_okay=False, path_type=Path),
     default="adopted",
     show_default=True,
-    help="With --from: a new folder for the files.",
+    help="Folder for the files.",
 )
 @click.option(
     "--helm", envvar="LOCKFLIGHT_HELM_BINARY", default="helm", show_default=True, help="Path of the helm program."
@@ -92,202 +116,125 @@ class HelmRelease:
 def adopt(
     app: App,
     *,
-    target: str,
-    environment: str,
-    tier: str,
+    namespaces: Sequence[str],
+    check: bool,
+    stack_values: Sequence[str],
+    environments: Sequence[str],
+    tier: str | None,
     application: str | None,
     version: str | None,
-    charts: str | None,
-    repo: str | None,
+    charts: Sequence[str],
+    repo: Sequence[str],
     only: Sequence[str],
-    objects: Sequence[str] = (),
-    deployer: str | None = None,
-    repository: str | None = None,
-    tool_namespace: str | None = None,
-    push: str | None = None,
-    plain_http: bool = False,
-    clones: Sequence[Path] = (),
-    output_dir: Path = Path("adopted"),
-    helm: str = "helm",
-    root: str = ROOT,
-    group_prefix: str | None = None,
-    cluster: str | None = None,
-    target_context: str | None = None,
+    secret: Sequence[str],
+    public: Sequence[str],
+    allow_add_ons: bool,
+    objects: Sequence[str],
+    deployer: str | None,
+    repository: str | None,
+    tool_namespace: str | None,
+    push: str | None,
+    plain_http: bool,
+    clones: Sequence[Path],
+    output_dir: Path,
+    helm: str,
+    root: str,
+    group_prefix: str | None,
+    cluster: str | None,
+    target_context: Sequence[str],
+    document: str | None,
 ) -> None:
-    """Draft a stack and a Release for what Helm, Argo CD, or Flux has deployed.
+    """Bring in what Helm, Argo CD, or Flux has deployed, without a restart.
 
-    Prints YAML for the stack and writes nothing to the cluster. The first promotion of the release adopts the Helm
-    releases: each keeps its name, its objects, and its history. You need permission to read Secrets in NAMESPACE.
+    It changes nothing in the cluster, and you need permission to read Secrets in the namespaces. With --check, it says
+    of each service there whether it is ready, and Lockflight need not be installed. With --stack-values, it writes the
+    files for all Helm releases of a team, and prints the steps. The exit code is 1 if any service is refused.
 
-    With --from, it builds what the object of Argo CD or Flux deploys, with git, kustomize, and helm. It writes the
-    stack, the Release, and the tool's new objects to files, and prints the steps and what cannot be carried over.
+    With one NAMESPACE, --env, and --tier, it prints a Release of one application instead. If you add --from, it builds
+    what that object of Argo CD or Flux deploys, with git, kustomize, and helm, writes files, and prints the steps.
     """
-    if objects:
-        if charts or repo or only:
-            msg = "--charts, --repo, and --only are for Helm releases: leave them out with --from"
+    secrecy, sources = Secrecy(secret, public), _sources(charts, repo)
+    if not objects:
+        _refuse(_ONLY_WITH_FROM, "needs --from KIND/NAME")
+    if not objects and not tier:
+        _refuse(["application"], "is for one application: add NAMESPACE --env NAME --tier TIER")
+        if names := [text for text in environments if "=" not in text]:
+            msg = f"--env {names[0]}: write {names[0]}=NAMESPACE, or add --tier TIER for one application"
             raise click.UsageError(msg)
-        options = Options(
-            namespace=target,
-            objects=objects,
-            environment=LabelType().convert(environment, None, None),
-            tier=Tier(tier),
-            application=LabelType().convert(application or app.namespace, None, None),
+        team = TeamOptions(
+            only_checks=check,
+            namespaces=namespaces,
+            patterns=_by_name(environments, "--env"),
+            contexts=_by_name(target_context, "--target-context"),
+            stack_values=stack_values,
+            sources=sources,
+            only=only,
             version=version,
-            deployer=deployer,
-            repository=repository,
-            tool_namespace=tool_namespace,
-            registry=Registry((push or "").rstrip("/"), helm, plain_http),
-            clones=clones,
+            secrecy=secrecy,
+            allows_add_ons=allow_add_ons,
+            helm=helm,
+            plain_http=plain_http,
             folder=output_dir,
-            root=root,
-            group_prefix=group_prefix,
-            cluster=cluster or "",
-            target_context=target_context or "",
         )
-        adopt_tool_objects(app, options)
+        adopt_team(app, team)
         return
-    if deployer or repository or tool_namespace or push or clones:
-        msg = "--deployer, --repository, --tool-namespace, --push, and --clone need --from KIND/NAME"
+    _refuse(["check", "allow_add_ons"], "is for all services of namespaces: leave out --tier and --from")
+    if len(namespaces) != 1 or len(environments) != 1 or not (tier or document):
+        msg = "for one application, give one NAMESPACE, one --env NAME, and --tier TIER"
         raise click.UsageError(msg)
-    if cluster or target_context:
-        msg = "--cluster and --target-context need --from application/NAME"
-        raise click.UsageError(msg)
-    if charts and repo:
-        msg = "give either --charts (an OCI registry) or --repo (a chart repository), not both"
-        raise click.UsageError(msg)
-    helm_releases = _deployed_releases(app, target, only)
-    name = application or app.namespace
-    release = _release(app.namespace, name, version or _version(helm_releases), helm_releases, charts, repo)
-    environment_object = _environment(app.namespace, environment, Tier(tier), name, target)
-    _validate(release, environment_object)
-    output.show_documents([environment_object, release])
-    for note in _notes(release, environment, target, helm_releases, version_known=bool(charts or repo)):
-        output.note(note)
-    with suppress(ForbiddenError):
-        pods = app.api.items(f"/api/v1/namespaces/{quote(target, safe='')}/pods")
-        if tagged := images_by_tag([obj for each in helm_releases for obj in each.objects], pods):
-            output.note(restart_warning(tagged))
-
-
-def _deployed_releases(app: App, namespace: str, only: Sequence[str]) -> Sequence[HelmRelease]:
-    """Deployed Helm releases that Lockflight does not manage. Raises CliError."""
-    query = urlencode({"labelSelector": "owner=helm,status=deployed"})
-    secrets = app.api.items(f"/api/v1/namespaces/{quote(namespace, safe='')}/secrets?{query}")
-    unmanaged = (secret for secret in secrets if not (secret["metadata"].get("labels") or {}).get(PROMOTION_LABEL))
-    by_name = {helm_release.name: helm_release for helm_release in map(_read, unmanaged)}
-    missing = [name for name in only if name not in by_name]
-    if missing or not by_name:
-        existing = ", ".join(sorted(by_name)) or "none"
-        problem = f"no Helm release {', '.join(missing)} to adopt" if missing else "nothing to adopt"
-        msg = f"{problem} in {namespace}: Helm releases there that Lockflight does not manage: {existing}"
-        raise CliError(msg)
-    return [by_name[name] for name in only] if only else [by_name[name] for name in sorted(by_name)]
-
-
-def _read(secret: Mapping[str, Any]) -> HelmRelease:
-    """Raises CliError."""
-    record = read_record(secret)
-    return HelmRelease(
-        name=record.name,
-        chart=record.chart["name"],
-        chart_version=record.chart["version"],
-        app_version=str(record.chart.get("appVersion") or ""),
-        values=record.values,
-        objects=record.objects,
+    environment = LabelType().convert(environments[0], None, None)
+    application = application or (read_stack(stack_values, {}).stack if stack_values else app.namespace)
+    if document:
+        print_secrets(app, document, namespaces[0], objects, values_secret(application, environment))
+        return
+    shared: dict[str, Any] = {"namespace": namespaces[0], "environment": environment, "tier": Tier(str(tier))}
+    shared |= {"application": application, "version": version, "secrecy": secrecy}
+    if not objects:
+        _refuse(["stack_values", "target_context"], "is for a team, or for --from: leave out --tier")
+        if len(sources) > 1:
+            msg = "for one application, give either one --charts (an OCI registry) or one --repo (a chart repository)"
+            raise click.UsageError(msg)
+        adopt_namespace(app, SingleOptions(**shared, source=next(iter(sources), None), only=only))
+        return
+    _refuse(["charts", "repo", "only"], "is for Helm releases: leave it out with --from")
+    options = Options(
+        **shared,
+        objects=objects,
+        deployer=deployer,
+        repository=repository,
+        tool_namespace=tool_namespace,
+        registry=Registry((push or "").rstrip("/"), helm, plain_http),
+        clones=clones,
+        folder=output_dir,
+        root=root,
+        group_prefix=group_prefix,
+        cluster=cluster or "",
+        target_context=target_context[-1].removeprefix(f"{cluster}=") if target_context else "",
+        stack_values=stack_values,
     )
+    adopt_tool_objects(app, options)
 
 
-def _version(helm_releases: Sequence[HelmRelease]) -> str:
-    """The highest appVersion of the charts, else the highest chart version."""
-    for texts in ([f.app_version for f in helm_releases], [f.chart_version for f in helm_releases]):
-        versions = [str(parse_chart_version(text)) for text in texts if _SEMVER.fullmatch(text)]
-        if versions:
-            return max(versions, key=version_order)
-    msg = "no chart has a semantic version or appVersion: give --version"
-    raise CliError(msg)
+def _refuse(names: Sequence[str], cause: str) -> None:
+    """Raise click.UsageError if one of these parameters is given."""
+    context = click.get_current_context()
+    for parameter in context.command.params:
+        if parameter.name in names and context.params[parameter.name]:
+            msg = f"{parameter.opts[0]} {cause}"
+            raise click.UsageError(msg)
 
 
-def _release(
-    stack: str,
-    application: str,
-    version: str,
-    helm_releases: Sequence[HelmRelease],
-    charts: str | None,
-    repo: str | None,
-) -> dict[str, Any]:
-    def chart(helm_release: HelmRelease) -> dict[str, Any]:
-        if repo:
-            return {"repository": repo, "name": helm_release.chart, "version": helm_release.chart_version}
-        return {
-            "oci": f"{(charts or _PLACEHOLDER).rstrip('/')}/{helm_release.chart}",
-            "version": helm_release.chart_version,
-        }
-
-    components = [
-        {
-            "name": _component(application, helm_release.name),
-            "releaseName": helm_release.name,
-            "chart": chart(helm_release),
-            **({"values": helm_release.values} if helm_release.values else {}),
-        }
-        for helm_release in helm_releases
-    ]
-    return {
-        "apiVersion": API_VERSION,
-        "kind": "Release",
-        "metadata": {"name": f"{application}-{version}", "namespace": stack},
-        "spec": {"application": application, "version": version, "components": components},
-    }
+def _by_name(texts: Sequence[str], option: str) -> dict[str, str]:
+    found = dict(pair(text, option) for text in texts)
+    if len(found) < len(set(texts)):
+        msg = f"{option} gives one name two values: give one"
+        raise click.UsageError(msg)
+    return found
 
 
-def _component(application: str, helm_release: str) -> str:
-    """The component's name: that of the Helm release without the application's prefix, shortened if necessary."""
-    return (helm_release.removeprefix(f"{application}-") or helm_release)[:40].rstrip("-")
-
-
-def _environment(stack: str, name: str, tier: Tier, application: str, namespace: str) -> dict[str, Any]:
-    """A minimal Environment of the tier, without an upstream environment."""
-    spec: dict[str, Any] = {"tier": tier.value, "autoPromote": False, "promotesFrom": []}
-    if namespace != f"{application}-{name}":
-        spec["target"] = {"namespace": namespace.replace(application, "{application}", 1)}
-    if tier is Tier.SYSTEM_TEST:
-        spec["exit"] = {"verification": [{"name": "smoke", "helmTest": {"timeout": "5m"}}]}
-    if tier is Tier.PRODUCTION:
-        spec["changeControl"] = {"normal": {"approvals": [{"role": "cab", "count": 1}]}}
-    return {
-        "apiVersion": API_VERSION,
-        "kind": "Environment",
-        "metadata": {"name": name, "namespace": stack},
-        "spec": spec,
-    }
-
-
-def _validate(release: dict[str, Any], spec: dict[str, Any]) -> None:
-    """Validate the drafts. Raises CliError."""
-    from pydantic import ValidationError
-
-    try:
-        Release.model_validate(release)
-        Environment.model_validate(spec)
-    except ValidationError as problem:
-        first = problem.errors()[0]
-        field = ".".join(map(str, first["loc"]))
-        msg = f"the Helm releases cannot be described as a Release and an Environment: {field}: {first['msg']}"
-        raise CliError(msg) from problem
-
-
-def _notes(
-    release: Mapping[str, Any],
-    environment: str,
-    namespace: str,
-    helm_releases: Sequence[HelmRelease],
-    *,
-    version_known: bool,
-) -> Iterator[str]:
-    if not version_known:
-        yield f"Helm does not record where charts come from: replace {_PLACEHOLDER} with your registry"
-    if any(helm_release.values for helm_release in helm_releases):
-        yield "the values are copied as they are: move secrets to a Secret, and reference it in valuesFrom"
-    yield f"namespace {namespace} needs its labels and its deployer: lockflight stack init STACK shows both"
-    meta = release["metadata"]
-    yield f"then: lockflight -n {meta['namespace']} promote {meta['name']} --env {environment}"
+def _sources(charts: Sequence[str], repositories: Sequence[str]) -> list[str]:
+    for option, scheme, given in (("--charts", "oci", charts), ("--repo", "https", repositories)):
+        if not all(re.fullmatch(r"(oci|https?)://[^@\s]+", source) for source in given):
+            msg = f"{option}: write {scheme}://HOST/PATH, without a user or a password"
+            raise click.UsageError(msg)
+    return [*charts, *repositories]

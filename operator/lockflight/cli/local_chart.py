@@ -59,11 +59,7 @@ class LocalChart:
         """
         for file in files:
             _check(file, 16 * MIB)
-        command = [self.helm, "template", release, self.path, "--namespace", namespace, *self.options]
-        command += [f"--api-versions={','.join(_APIS)}"]
-        command += [f"--values={file}" for file in files]
-        command += ["--values=-"] if values else []
-        text = json.dumps(values, ensure_ascii=False) if values else None
+        command, text = self._template(release, namespace, files, values)
         installed = _objects(_run([*command, "--include-crds"], text))
         # Once its definitions exist, a chart may render objects of these kinds.
         command += [f"--api-versions={api}" for api in sorted(defined_apis(installed))]
@@ -72,6 +68,21 @@ class LocalChart:
             with suppress(click.ClickException):
                 return (*installed, *_objects(_run(attempt, text)))
         return installed
+
+    def manifest(self, release: str, namespace: str, values: Mapping[str, Any], *, is_upgrade: bool) -> Objects:
+        """What Helm would record, without hooks. Raises click.ClickException."""
+        command, text = self._template(release, namespace, (), values)
+        return _objects(_run([*command, "--no-hooks", f"--is-upgrade={is_upgrade}"], text))
+
+    def _template(
+        self, release: str, namespace: str, files: Sequence[str], values: Mapping[str, Any]
+    ) -> tuple[list[str], str | None]:
+        """The command and its input."""
+        command = [self.helm, "template", release, self.path, "--namespace", namespace, *self.options]
+        command += [f"--api-versions={','.join(_APIS)}"]
+        command += [f"--values={file}" for file in files]
+        command += ["--values=-"] if values else []
+        return command, json.dumps(values, ensure_ascii=False) if values else None
 
 
 @contextmanager

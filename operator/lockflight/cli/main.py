@@ -93,7 +93,7 @@ ENTRIES = {
     "audit": _own("audit.queries", "audit", "Verify and query the audit trail."),
     "backup": _own("backup", "backup", "Save all objects of the hub in the archive, signed by the operator."),
     "restore": _own("backup", "restore", "Restore a lost hub from a backup in the archive."),
-    "adopt": _own("adopt", "adopt", "Draft a stack and a Release for what Helm, Argo CD, or Flux has deployed."),
+    "adopt": _own("adopt", "adopt", "Bring in what Helm, Argo CD, or Flux has deployed, without a restart."),
     "process": _own("process", "process", "Set up the whole release process of a company, and check it for conflicts."),
     "stack": _own("stack", "stack", "Set up a stack: a namespace with its chain of environments."),
     "doctor": _own(

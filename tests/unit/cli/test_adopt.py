@@ -5,10 +5,11 @@ import gzip
 import json
 from typing import Any
 
+import pytest
 import yaml
 
 from lockflight.api.environment import Environment
-from lockflight.api.release import Release
+from lockflight.api.release import WITHHELD, Release
 from lockflight.policy.environments.effective import merge_baseline
 from tests.unit.cli.fakes import FakeApi, run
 
@@ -29,7 +30,7 @@ def api(*secrets: dict[str, Any]) -> FakeApi:
     return server
 
 
-BOTH = (stored("billing", "2.3.1", {"replicaCount": 3}), stored("payments-web"))
+BOTH = (stored("billing", "2.3.1", {"replicaCount": 3, "password": "hunter2"}), stored("payments-web"))
 ASKED = ("adopt", "pay-prod", "--env", "production", "--application", "payments")
 
 
@@ -43,10 +44,41 @@ def test_the_drafts_are_valid_objects() -> None:
         ("web", "payments-web"),
     ]
     assert made.spec.version == "2.3.1"
-    assert (made.spec.components or ())[0].values == {"replicaCount": 3}
+    assert (made.spec.components or ())[0].values == {"replicaCount": 3, "password": WITHHELD}
     assert environment.target_namespace("payments") == "pay-prod"
     assert merge_baseline(environment, None, (environment,)).problems == ()
-    assert "move secrets to a Secret" in result.stderr
+    assert (made.metadata.name, made.spec.adopts) == ("payments-2.3.1", "production")
+    assert "hunter2" not in result.output
+
+
+def test_an_existing_environment_and_release_are_left_alone() -> None:
+    server = api(*BOTH)
+    environment, release = yaml.safe_load_all(run(server, *ASKED, "--tier", "Production").stdout)
+    del release["spec"]["adopts"]
+    server.put(environment)
+    server.put(release)
+
+    (drafted,) = yaml.safe_load_all(run(server, *ASKED, "--tier", "Production").stdout)
+
+    assert drafted["metadata"]["name"] == "payments-2.3.1-adopted-production"
+    elsewhere = run(server, "adopt", "other", *ASKED[2:], "--tier", "Production")
+    assert "deploys payments to pay-prod" in elsewhere.stderr
+
+
+@pytest.mark.parametrize(("options", "expected"), [((), "billing"), (("--release-name", "new"), "new")])
+def test_the_next_release_keeps_the_helm_release_and_may_have_the_same_version(options, expected: str) -> None:
+    server = api(BOTH[0])
+    environment, adopted = yaml.safe_load_all(run(server, *ASKED, "--tier", "Production").stdout)
+    adopted["metadata"]["name"] += "-adopted-production"
+    server.put(environment)
+    server.put(adopted)
+    create = ("release", "create", "--application=payments", "--version=2.3.1", "--chart=oci://registry.example/c")
+
+    assert "created" in run(server, *create, *options).stdout
+    assert "unchanged" in run(server, *create, *options).stdout
+
+    (component,) = server.objects["Release", "payments", "payments-2.3.1"]["spec"]["components"]
+    assert component["releaseName"] == expected
 
 
 def test_the_drafted_environment_is_valid_in_every_tier() -> None:

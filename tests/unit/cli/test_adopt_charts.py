@@ -42,7 +42,7 @@ def build(source: Part, folder: Path, *, can_push: bool = True) -> Built:
             (folder / "file").write_text(text)
             archive.add(folder / "file", f"shop/{name}")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Builder, "_pull", lambda *_: (folder / "shop.tgz", PUBLISHED))
+        patch.setattr(Builder, "pull", lambda *_: (folder / "shop.tgz", PUBLISHED))
         return Builder(folder, helm=str(HELM), can_push=can_push).build(source, "live")
 
 
@@ -51,7 +51,7 @@ def test_a_chart_is_only_copied_if_its_pods_have_the_version_that_flux_gave_it(t
     assert (published.chart, published.notes) == (PUBLISHED, ())
     assert isinstance(copied.chart, GeneratedChart)
     assert copied.chart.version == VERSION
-    assert "replaces the pods of Deployment web" in build(part(VERSION), tmp_path, can_push=False).notes[0]
+    assert "the pods of Deployment web differ" in build(part(VERSION), tmp_path, can_push=False).notes[0]
 
 
 def test_patched_objects_become_manifests_unless_they_have_secret_values(tmp_path: Path) -> None:
@@ -59,4 +59,4 @@ def test_patched_objects_become_manifests_unless_they_have_secret_values(tmp_pat
     manifests, chart = build(patched, tmp_path), build(replace(patched, secret_values={"key": "hunter2"}), tmp_path)
     assert (manifests.chart, "patched" in str(manifests.objects)) == (None, True)
     assert manifests.objects[0]["metadata"]["labels"] == {}
-    assert (chart.chart, "removes these patches" in chart.notes[0]) == (PUBLISHED, True)
+    assert (chart.chart, "lacks these patches" in chart.notes[0]) == (PUBLISHED, True)

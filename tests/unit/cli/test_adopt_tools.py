@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from lockflight.api.deployer import DeployerType
+from lockflight.api.release import WITHHELD
 from lockflight.cli.adoption.argocd import read_application
 from lockflight.cli.adoption.build import Builder, Built
 from lockflight.cli.adoption.draft import Draft, Goal, draft_components, images_by_tag
@@ -63,7 +64,7 @@ def _lookup(kind, namespace, name):
 
 def _steps(origin):
     goal = Goal("shop", "shop", "uat", "0.0.1", DeployerType.HELM)
-    found = steps_of(Draft([origin], "live", [], []), goal, Path(), release="r", is_new_stack=True, needs_change=False)
+    found = steps_of(Draft([origin], "live", [], []), goal, Path(), release="r", is_new_stack=True, needs_change=True)
     return [" ".join(command) for step in found for command in step.commands or [[step.text]]]
 
 
@@ -77,7 +78,9 @@ def test_an_application_is_read_as_it_was_synced_and_its_set_keeps_the_pause() -
     )
     file = ValuesFile(GitPath("https://git.example/shop", "abc1234", "live.yaml"))
     assert part.values == [file, {"replicas": 2}, Parameter("app", "shop")]
-    _, keep, pause, *_, generators, _, delete = _steps(origin)
+    _, opened, *_, approved, keep, pause, promote, generators, _, delete, closed = _steps(origin)
+    assert (approved, promote) == ("lockflight -n shop wait r", "lockflight -n shop promote r --env uat --wait")
+    assert (opened.endswith("guard=Audit"), closed.endswith("guard-")) == (True, True)
     assert '"annotations":["own","argocd.argoproj.io/skip-reconcile"]' in keep
     assert ("skip-reconcile" in pause, "generators" in generators, " delete " in delete) == (True, True, True)
 
@@ -89,7 +92,7 @@ def test_a_helm_release_keeps_its_name_and_version_and_no_secret_is_read() -> No
     assert (part.source, part.helm_release) == ({"oci": "oci://registry.example/shop", "version": "1.4.2"}, "old")
     assert part.values == [{"replicas": 1}, {"replicas": 2}]
     assert origin.losses[0].startswith("values from Secret db")
-    assert _steps(origin)[1].endswith('/reconcile":"disabled"}},"spec":{"suspend":true}}')
+    assert _steps(origin)[6].endswith('/reconcile":"disabled"}},"spec":{"suspend":true}}')
 
 
 def test_an_object_that_delivers_other_objects_of_a_tool_is_refused() -> None:
@@ -206,11 +209,10 @@ def test_the_values_are_those_that_run_after_a_failed_upgrade() -> None:
 
 
 def test_helms_record_moves_before_the_guard_applies_and_nothing_of_flux_stays() -> None:
-    _, _, copy, stack, *_, chart, records, files = _steps(_deployed({}))
-    assert (copy.endswith("helm-records.yaml"), stack.endswith("stack.yaml")) == (True, True)
+    _, _, copy, stack, *_, chart, records, _ = _steps(_deployed({}))
+    assert ("--print=helm-records.yaml | kubectl" in copy, stack.endswith("stack.yaml")) == (True, True)
     assert "delete helmcharts.source.toolkit.fluxcd.io flux-system-shop" in chart
     assert records == "kubectl -n flux-system delete secret -l owner=helm,name=old"
-    assert files == "rm objects.yaml helm-records.yaml"
 
 
 def test_two_helm_releases_cannot_have_other_secret_values_at_one_path(tmp_path: Path) -> None:
@@ -230,7 +232,10 @@ def test_the_steps_for_a_central_argo_cd_reach_the_cluster_of_the_workloads(
     found = steps_of(Draft([origin], "live", [], []), goal, Path(), release="r", is_new_stack=True, needs_change=False)
 
     elsewhere = [command[-1] for step in found for command in step.commands if "--context=admin@eu" in command]
-    assert (origin.destination, elsewhere) == ("prod-eu", ["objects.yaml", "stack-in-cluster.yaml", *more])
+    assert (origin.destination, elsewhere) == (
+        "prod-eu",
+        ["objects.yaml", "lockflight.dev/guard=Audit", "stack-in-cluster.yaml", *more, "lockflight.dev/guard-"],
+    )
 
 
 @pytest.mark.parametrize("deployer", [DeployerType.FLUX, DeployerType.HELM])
@@ -242,6 +247,7 @@ def test_what_a_tool_changes_or_must_not_get_is_named(deployer: DeployerType) ->
     ]
     builder = SimpleNamespace(build=lambda part, _: Built(part, objects, {"oci": "oci://registry.example/shop"}))
     draft = draft_components([_deployed({"key": "hunter2"})], builder, Goal("shop", "shop", "uat", "0.0.1", deployer))
+    assert draft.components[0].settings["values"] == {"key": WITHHELD}
     assert ("replaces the pods of Deployment web" in str(draft.losses)) == (deployer is DeployerType.FLUX)
     assert ("the value of key is also in" in str(draft.losses)) == (deployer is DeployerType.FLUX)
 

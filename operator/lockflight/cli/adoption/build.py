@@ -74,7 +74,7 @@ class Builder:
     def build(self, part: Part, namespace: str) -> Built:
         """Build the source as the tool does."""
         if not isinstance(part.source, GitPath):
-            return self._chart(part, namespace, *self._pull(part.source))
+            return self._chart(part, namespace, *self.pull(part.source))
         folder = self._checked_out(part.source)
         if not folder.is_dir():
             msg = f"{without_credentials(part.source.url)} has no folder {part.source.path} at {part.source.revision}"
@@ -108,7 +108,8 @@ class Builder:
             raise CliError(msg)
         return path
 
-    def _pull(self, chart: Mapping[str, str]) -> tuple[Path, Mapping[str, str]]:
+    def pull(self, chart: Mapping[str, str]) -> tuple[Path, Mapping[str, str]]:
+        """The archive, and ``chart`` of a component with its digest."""
         folder = Path(mkdtemp(dir=self.scratch))
         where = [f"--repo={chart['repository']}"] if "repository" in chart else []
         reference = chart.get("oci") or chart["name"]
@@ -155,7 +156,7 @@ class Builder:
                 if self.can_push:
                     return replace(again, notes=[f"{cause}: the first release has a copy of the chart with it"])
                 cause += ". To keep them, add --push oci://HOST/PATH"
-        return replace(built, notes=[f"the first promotion replaces the pods of {restarted}: {cause}"])
+        return replace(built, notes=[f"the adoption may be refused, because the pods of {restarted} differ: {cause}"])
 
     def _post_rendered(self, built: Built, namespace: str, archive: Path) -> Built:
         """The patched objects as manifests, because a component's chart is applied as it renders."""
@@ -174,7 +175,7 @@ class Builder:
             )
             return Built(built.part, _recorded_manifests(record), notes=[note])
         note = (
-            "spec.postRenderers: the first promotion removes these patches, which replaces the pods that have them, "
+            "spec.postRenderers: the adoption will be refused, because the chart lacks these patches, "
             f"and step 1 may not show that. Set the same through the chart's values first{alternative}"
         )
         return replace(built, notes=[note])

@@ -1,41 +1,48 @@
 """Reads the tool's objects, writes the files of the draft, and prints the steps."""
 
 import json
-import shlex
-import textwrap
+from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import count
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final
-from urllib.parse import quote
+from typing import Any
 
 import click
-from pydantic import ValidationError
 
 from lockflight.api.address import address_of
-from lockflight.api.common import API_VERSION, Manifest, Tier
+from lockflight.api.common import Manifest, Tier
 from lockflight.api.deployer import HUB, MANAGED_BY_LABEL, Deployer, DeployerType, Tool, tool_in
-from lockflight.api.environment import Environment
+from lockflight.api.environment import EnvironmentSpec
 from lockflight.api.environment_rules import AccessLevel
-from lockflight.api.release import Release
 from lockflight.cli import output
 from lockflight.cli.adoption import steps
-from lockflight.cli.adoption.argocd import read_application
 from lockflight.cli.adoption.build import Builder
-from lockflight.cli.adoption.draft import Draft, Goal, draft_components, images_by_tag, restart_warning
-from lockflight.cli.adoption.flux import read_helm_release, read_kustomization
-from lockflight.cli.adoption.origin import ADOPTABLE, RESOURCES, GitPath, Origin, refusal, title
+from lockflight.cli.adoption.documents import change_for, checked_spec, release_of
+from lockflight.cli.adoption.draft import (
+    Draft,
+    Goal,
+    draft_components,
+    images_by_tag,
+    restart_warning,
+    secret_values_of,
+)
+from lockflight.cli.adoption.folder import STEPS, check_folder, write_files
+from lockflight.cli.adoption.origin import Origin, refusal, title
 from lockflight.cli.adoption.projects import OldProject, view_metadata
+from lockflight.cli.adoption.reader import Reader
+from lockflight.cli.adoption.script import script_of, stays_open
+from lockflight.cli.adoption.services import Place, Verdict, services_in
+from lockflight.cli.adoption.stack import Stack, pattern_of
+from lockflight.cli.adoption.withheld import Secrecy
 from lockflight.cli.app import App
-from lockflight.cli.client import Api
-from lockflight.cli.commands import CliError, ForbiddenError, NotFoundError
+from lockflight.cli.commands import ForbiddenError
 from lockflight.cli.manifests.chart import GeneratedChart
 from lockflight.cli.manifests.programs import Registry
-from lockflight.cli.objects import first_problem, list_all
-from lockflight.cli.release import default_name
-from lockflight.cli.releasespec import merged, without_credentials
+from lockflight.cli.manifests.sources import read_objects
+from lockflight.cli.releasespec import merged
 from lockflight.cli.stack import render_stack
 from lockflight.cli.stack_deployers import DEPLOYER_TYPES, ArgoCDPlace, chosen_deployer
 from lockflight.cli.stack_values import default_values, starter
@@ -43,12 +50,11 @@ from lockflight.cli.yaml_output import dump_documents
 from lockflight.insight.deployers.objects import Placement, tool_objects
 from lockflight.insight.needs.environments import Installation, chart_needs
 from lockflight.policy.access.ladder import HIGHEST_LEVEL
+from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.policy.tools.application_sets import lines_for_pins
-from lockflight.policy.tools.objects import at, text_at
-
-_READERS: Final = dict(zip(ADOPTABLE, (read_application, read_kustomization, read_helm_release), strict=True))
-_WIDTH: Final = 120
+from lockflight.policy.tools.objects import text_at
+from lockflight.policy.tools.outside import has_checksum
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,64 +77,150 @@ class Options:
     group_prefix: str | None
     cluster: str = ""
     target_context: str = ""
+    stack_values: Sequence[str] = ()
+    secrecy: Secrecy = Secrecy()
 
 
 def adopt_tool_objects(app: App, options: Options) -> None:
     """Change nothing in the cluster. Raises click.ClickException."""
-    if options.folder.exists() and any(options.folder.iterdir()):
-        msg = f"--output-dir {options.folder} has files, which you may have edited: name a new folder"
-        raise click.UsageError(msg)
-    reader = _Reader(app.api)
+    reader, stack = Reader(app.api), Stack(app, options.stack_values)
+    is_new_stack = not stack.environments
+    _check_folder(options)
     origins = [reader.origin(options.namespace, text) for text in dict.fromkeys(options.objects)]
-    deployer = _deployer(origins, options)
-    tool, existing = tool_in(deployer, options.cluster), list_all(app, Environment, app.namespace)
+    is_new_environment = stack.entry(options.environment) is None
+    deployer = _deployer(origins, options) if is_new_environment else _existing_deployer(stack, origins, options)
+    tool = tool_in(deployer, options.cluster)
     goal = Goal(
-        stack=app.namespace,
+        stack=stack.name,
         application=options.application,
         environment=options.environment,
-        version=options.version or f"0.0.{len(existing) + 1}",
+        version=options.version or _free_version(stack, options),
         deployer=tool.type if tool else DeployerType.HELM,
         cluster=options.cluster,
-        context=options.target_context or options.cluster,
+        context=options.cluster and (options.target_context or options.cluster),
+        stack_values=options.stack_values,
+        root=options.root,
+        secrecy=options.secrecy,
     )
     draft = _draft(reader, origins, goal, options, tool)
     projects = reader.projects(origins) if goal.deployer is DeployerType.ARGO_CD else []
     values, remarks = _stack_values(draft, goal, options, deployer)
     values |= _project_values(projects, draft.target)
+    _add_to_stack(stack, values, draft, goal)
     new = _tool_objects(draft, goal, tool, plain_http=options.registry.plain_http) if tool else []
-    release = _release(draft, goal, options.registry)
+    release = _release(draft, goal, options.registry, stack)
+    needs_change = stack.needs_change(goal.environment, options.tier)
     documents: dict[str, Sequence[Manifest]] = {
-        steps.OBJECTS: [_with_namespace(obj, draft.target) for obj in draft.objects],
-        steps.STACK_VALUES: [values],
+        steps.OBJECTS: [_with_namespace(obj, draft.target) for obj in _without_secrets(draft)],
+        steps.STACK_VALUES: [] if stack.files or (options.folder / steps.STACK_VALUES).exists() else [values],
         steps.TOOL_OBJECTS: new,
-        steps.RELEASE: [release],
-        **_secret_documents(draft, goal),
+        steps.RELEASE: [release, *([change_for(release)] if needs_change else ())],
     }
     files = {name: dump_documents(objects) for name, objects in documents.items() if objects}
-    if not existing:
-        files |= _rendered_stack(values, options)
-    pods = () if goal.cluster else reader.visible(f"/api/v1/namespaces/{quote(draft.target, safe='')}/pods")
-    tagged = images_by_tag(draft.objects, pods)
+    files |= _rendered_stack(values, options) if is_new_stack else {}
+    tagged = images_by_tag(draft.objects, () if goal.cluster else reader.pods(draft.target))
     notes = [*([restart_warning(tagged)] if tagged else ()), *draft.losses, *reader.dependents(origins), *remarks]
+    notes += _notes_on_secrets(draft, goal, stack.rules(goal.environment, options.tier))
+    notes += [stays_open(draft.target, draft.neighbors)] if draft.neighbors else []
     if tool is not None and tool.type is DeployerType.ARGO_CD:
         project = tool.project(address_of(goal.cluster, draft.target))
         notes += (note for each in projects for note in each.notes(project))
         notes += _notes_on_sets(origins, new)
-    todo = steps.steps_of(
-        draft,
-        goal,
-        options.folder,
-        release=release["metadata"]["name"],
-        is_new_stack=not existing,
-        needs_change=options.tier is Tier.PRODUCTION,
+    name = release["metadata"]["name"]
+    todo = list(
+        steps.steps_of(draft, goal, options.folder, release=name, is_new_stack=is_new_stack, needs_change=needs_change)
     )
-    text = "\n".join(_lines(notes, list(todo), _later_releases(draft)))
-    _write(options.folder, {**files, "steps.txt": f"{text}\n"})
+    # The first step compares the objects without secrets, of which there may be none.
+    text = script_of(notes, todo if steps.OBJECTS in files else todo[1:], _later_releases(draft))
+    in_folder = {options.folder / name: content for name, content in {STEPS: f"{text}\n", **files}.items()}
+    write_files(in_folder | stack.changed_files())
     click.echo(text)
 
 
-def _deployer(origins: Sequence[Origin], options: Options) -> Deployer | None:
-    """By default the tool of the first object, where it runs now. Raises click.ClickException."""
+def print_secrets(app: App, document: str, namespace: str, objects: Sequence[str], secret_name: str) -> None:
+    """Print what a step pipes to kubectl, so that it is in no file. Raises click.ClickException."""
+    reader = Reader(app.api)
+    origins = [reader.origin(namespace, text) for text in dict.fromkeys(objects)]
+    if document == steps.SECRET_VALUES:
+        data = {"values.yaml": write_values_file(secret_values_of(origins)).decode()}
+        metadata = {"name": secret_name, "namespace": app.namespace}
+        output.show_documents([{"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": data}])
+        return
+    copies = []
+    for origin in origins:
+        for record in steps.records_elsewhere(Draft([origin], origin.namespace, (), ())):
+            kept = {key: record.secret["metadata"][key] for key in ("name", "labels")}
+            copies.append({**record.secret, "metadata": {"namespace": origin.namespace, **kept}})
+    output.show_documents(copies)
+
+
+def values_secret(application: str, environment: str) -> str:
+    """The name of the Secret for ``valuesFrom``."""
+    return f"{application}-{environment}-values"
+
+
+def _check_folder(options: Options) -> None:
+    """Only a repetition of the same adoption replaces its files. Raises click.ClickException."""
+    check_folder(options.folder)
+    if (file := options.folder / steps.RELEASE).exists():
+        specs = [obj.content.get("spec") or {} for obj in read_objects(file)]
+        if (options.application, options.environment) not in [(s.get("application"), s.get("adopts")) for s in specs]:
+            msg = f"--output-dir {options.folder} has the files of another adoption: name a new folder"
+            raise click.UsageError(msg)
+
+
+def _free_version(stack: Stack, options: Options) -> str:
+    """Each adoption gets its own, because it is also the version of the charts that are generated from manifests."""
+    taken = {each.spec.version for each in stack.releases.values() if each.spec.application == options.application}
+    names = list(dict.fromkeys((*(each.name for each in stack.environments), options.environment)))
+    versions = (f"0.0.{number}" for number in count(names.index(options.environment) + 1))
+    return next(version for version in versions if version not in taken)
+
+
+def _existing_deployer(stack: Stack, origins: Sequence[Origin], options: Options) -> Deployer | None:
+    """That of an environment which the stack has. Raises click.ClickException."""
+    _check_destination(origins, options)
+    deployer = stack.rules(options.environment, options.tier).deployer
+    tool = tool_in(deployer, options.cluster)
+    if tool is None and (options.repository or options.deployer not in (None, "helm")):
+        output.note(f"! Helm deploys environment {options.environment}: to change that, set its spec.deployer first")
+    return deployer
+
+
+def _add_to_stack(stack: Stack, values: Mapping[str, Any], draft: Draft, goal: Goal) -> None:
+    """An existing environment keeps its rules. Raises click.UsageError."""
+    existing = next((each for each in stack.environments if each.name == goal.environment), None)
+    if existing is None:
+        (entry,) = values["environments"]
+        entry["spec"]["promotesFrom"] = stack.upstream_of(Tier(entry["tier"]))
+        stack.values["environments"].append(entry)
+    elif existing.tier != values["environments"][0]["tier"]:
+        msg = f"environment {existing.name} exists: give --tier {existing.tier.value}, or another --env"
+        raise click.UsageError(msg)
+    elif existing.namespace(goal.application) != draft.target:
+        stack.place(goal.environment, pattern_of(draft.target, goal.application))
+    stack.add([goal.application], {key: values[key] for key in ("needs", "argoCD") if key in values})
+
+
+def _without_secrets(draft: Draft) -> Iterator[Manifest]:
+    """A checksum would let the file's readers test guesses."""
+    withheld = [text for each in draft.components for text in each.withheld.values()]
+    texts = [*(json.dumps(text)[1:-1] for text in withheld), *(b64encode(text.encode()).decode() for text in withheld)]
+    for obj in draft.objects:
+        has_withheld = any(text in json.dumps(obj) for text in texts) or (withheld and has_checksum(obj))
+        if obj["kind"] != "Secret" and not has_withheld and not Secrecy().withhold(obj, [obj])[1]:
+            yield obj
+
+
+def _notes_on_secrets(draft: Draft, goal: Goal, rules: EnvironmentSpec) -> Iterator[str]:
+    if paths := dict.fromkeys(path for each in draft.components for path in each.withheld):
+        yield f"withheld as secret: {join_names(paths, 8)}. If one of them is no secret, name it with --public"
+    name = values_secret(goal.application, goal.environment)
+    if draft.secret_values and name not in [each.name for each in rules.values_from or ()]:
+        yield f"before the next release, add Secret {name} to valuesFrom of environment {goal.environment}"
+
+
+def _check_destination(origins: Sequence[Origin], options: Options) -> None:
     first = origins[0]
     if other := next((each for each in origins if each.destination != first.destination), None):
         raise refusal(other.obj, f"deploys to another cluster than {title(first.obj)}: adopt them one at a time")
@@ -140,6 +232,12 @@ def _deployer(origins: Sequence[Origin], options: Options) -> Deployer | None:
     if options.cluster and not first.destination:
         msg = "--cluster is only for an Application whose destination is another cluster: leave it out"
         raise click.UsageError(msg)
+
+
+def _deployer(origins: Sequence[Origin], options: Options) -> Deployer | None:
+    """By default the tool of the first object, where it runs now. Raises click.ClickException."""
+    _check_destination(origins, options)
+    first = origins[0]
     choice = DEPLOYER_TYPES[options.deployer] if options.deployer else first.deployer
     stays_with_argo_cd = choice is first.deployer is DeployerType.ARGO_CD
     if not stays_with_argo_cd:
@@ -155,92 +253,21 @@ def _deployer(origins: Sequence[Origin], options: Options) -> Deployer | None:
     return chosen_deployer(choice, options.repository, namespace, place)
 
 
-def _draft(reader: "_Reader", origins: Sequence[Origin], goal: Goal, options: Options, tool: Tool | None) -> Draft:
+def _draft(reader: Reader, origins: Sequence[Origin], goal: Goal, options: Options, tool: Tool | None) -> Draft:
     registry = options.registry
     with TemporaryDirectory() as scratch:
-        settings = (registry.helm, registry.plain_http, reader.template_options(), options.clones)
+        settings = (registry.helm, registry.plain_http, reader.template_options, options.clones)
         draft = draft_components(origins, Builder(Path(scratch), *settings, can_push=bool(registry.url)), goal)
+    if not goal.cluster:
+        own = {(each.obj["kind"].lower(), options.namespace, each.obj["metadata"]["name"]) for each in origins}
+        with suppress(ForbiddenError):
+            others = (each for each in services_in(Place("", draft.target), reader, {}) if each.origin not in own)
+            draft = replace(draft, neighbors=[e.application for e in others if e.verdict is not Verdict.MANAGED])
     if goal.cluster or HIGHEST_LEVEL[options.tier] is AccessLevel.ADMIN:
         return draft
     manager = text_at(reader.optional("Namespace", "", draft.target), "metadata", "labels", MANAGED_BY_LABEL)
     keeps_deploying = tool is not None and (tool.type, tool.home) == (DeployerType.ARGO_CD, manager)
     return draft if keeps_deploying else replace(draft, former_manager=manager)
-
-
-class _Reader:
-    """Reads objects in whichever API version the cluster prefers."""
-
-    def __init__(self, api: Api) -> None:
-        self._api = api
-        self._groups = {group["name"]: group for group in api.read("/apis")["groups"]}
-
-    def origin(self, namespace: str, text: str) -> Origin:
-        """For a value of ``--from``."""
-        given, _, name = text.partition("/")
-        kind = next((kind for kind in ADOPTABLE if kind.lower() == given.lower()), None)
-        if kind is None or not name:
-            msg = f"--from {text!r}: write application/NAME, kustomization/NAME, or helmrelease/NAME"
-            raise click.UsageError(msg)
-        return _READERS[kind](self._lookup(kind, namespace, name), self._lookup)
-
-    def template_options(self) -> list[str]:
-        """What charts see of the cluster."""
-        versions = ",".join(each["groupVersion"] for group in self._groups.values() for each in group["versions"])
-        return [f"--kube-version={self._api.read('/version')['gitVersion']}", f"--api-versions={versions}"]
-
-    def visible(self, path: str) -> Sequence[Manifest]:
-        """A list that only adds to the notes."""
-        with suppress(ForbiddenError, NotFoundError):
-            return self._api.items(path)
-        return ()
-
-    def optional(self, kind: str, namespace: str, name: str) -> Manifest:
-        """Empty if it does not exist, or the caller may not read it."""
-        with suppress(ForbiddenError, NotFoundError):
-            return self._lookup(kind, namespace, name)
-        return {}
-
-    def projects(self, origins: Sequence[Origin]) -> list[OldProject]:
-        """Those of the Applications. Raises CliError."""
-        applications: dict[tuple[str, str], list[Manifest]] = {}
-        for origin in (origin for origin in origins if origin.deployer is DeployerType.ARGO_CD):
-            name = text_at(origin.obj, "spec", "project") or "default"
-            applications.setdefault((origin.home, name), []).append(origin.obj)
-        found = []
-        for (home, name), own in applications.items():
-            if project := self.optional("AppProject", home, name):
-                rbac = self.optional("ConfigMap", home, "argocd-rbac-cm").get("data") or {}
-                found.append(OldProject(project, own, rbac))
-            else:
-                output.note(f"! AppProject {home}/{name} cannot be read: its roles and sync windows are left out")
-        return found
-
-    def dependents(self, origins: Sequence[Origin]) -> Iterator[str]:
-        """Objects of Flux that would wait forever for one that is deleted."""
-        for origin in (origin for origin in origins if origin.deployer is DeployerType.FLUX):
-            kind, own = origin.obj["kind"], origin.obj["metadata"]
-            for other in self.visible(self._paths(kind, "")[0]):
-                for needed in at(other, "spec", "dependsOn") or ():
-                    namespace = needed.get("namespace") or other["metadata"]["namespace"]
-                    if (namespace, needed["name"]) == (own["namespace"], own["name"]):
-                        dependent = title({**other, "kind": kind})
-                        yield f"{dependent} depends on {own['name']}: remove that before the last step"
-
-    def _lookup(self, kind: str, namespace: str, name: str) -> Manifest:
-        for path in self._paths(kind, f"namespaces/{quote(namespace, safe='')}/" if namespace else ""):
-            with suppress(NotFoundError):
-                return self._api.read(f"{path}/{quote(name, safe='')}")
-        msg = f"there is no {kind} {name} in namespace {namespace}: check its name and NAMESPACE"
-        raise NotFoundError(msg)
-
-    def _paths(self, kind: str, namespace: str) -> list[str]:
-        """One for each version of the group, because a kind may be missing in the newest."""
-        plural, _, group = RESOURCES[kind].partition(".")
-        if group and group not in self._groups:
-            msg = f"this cluster has no {RESOURCES[kind]}: check --context"
-            raise CliError(msg)
-        roots = [f"/apis/{each['groupVersion']}" for each in self._groups[group]["versions"]] if group else ["/api/v1"]
-        return [f"{root}/{namespace}{plural}" for root in roots]
 
 
 def _stack_values(
@@ -253,7 +280,9 @@ def _stack_values(
     target = {"namespace": draft.target, **({"cluster": goal.cluster} if goal.cluster else {})}
     environment["spec"] |= {"autoPromote": False, "target": target}
     if draft.secret_values:
-        environment["spec"]["valuesFrom"] = [{"kind": "Secret", "name": _secret_name(goal)}]
+        environment["spec"]["valuesFrom"] = [
+            {"kind": "Secret", "name": values_secret(goal.application, goal.environment)}
+        ]
     environment["spec"] |= {"deployer": deployer.dump()} if deployer else {}
     values["operator"] = {"namespace": options.root, "serviceAccount": "lockflight"}
     objects = [obj for component in draft.components for obj in component.objects]
@@ -278,31 +307,6 @@ def _rendered_stack(values: dict[str, Any], options: Options) -> dict[str, str]:
     """By file: the manifests for the hub, and for the cluster of the workloads if that is another one."""
     clusters = {steps.STACK: {}, **({steps.STACK_IN_CLUSTER: {"cluster": options.cluster}} if options.cluster else {})}
     return {name: render_stack(options.registry.helm, options.root, values | own) for name, own in clusters.items()}
-
-
-def _secret_name(goal: Goal) -> str:
-    return f"{goal.application}-{goal.environment}-values"
-
-
-def _secret_documents(draft: Draft, goal: Goal) -> dict[str, list[dict[str, Any]]]:
-    """By file."""
-    values = {
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {"name": _secret_name(goal), "namespace": goal.stack},
-        "stringData": {"values.yaml": write_values_file(draft.secret_values).decode()},
-    }
-    records = [
-        {
-            **record.secret,
-            "metadata": {
-                "namespace": draft.target,
-                **{key: record.secret["metadata"][key] for key in ("name", "labels")},
-            },
-        }
-        for record in steps.records_elsewhere(draft)
-    ]
-    return {steps.SECRET_VALUES: [values] if draft.secret_values else [], steps.HELM_RECORDS: records}
 
 
 def _tool_objects(draft: Draft, goal: Goal, tool: Tool, *, plain_http: bool) -> list[dict[str, Any]]:
@@ -344,7 +348,7 @@ def _renamed(objects: Sequence[dict[str, Any]], origins: Sequence[Origin]) -> Se
     return objects
 
 
-def _release(draft: Draft, goal: Goal, registry: Registry) -> dict[str, Any]:
+def _release(draft: Draft, goal: Goal, registry: Registry, stack: Stack) -> dict[str, Any]:
     """The Release. Charts that come from Git are pushed once it is known to be valid."""
     generated = {each.name: each.chart for each in draft.components if isinstance(each.chart, GeneratedChart)}
     if generated and not registry.url.startswith("oci://"):
@@ -357,19 +361,12 @@ def _release(draft: Draft, goal: Goal, registry: Registry) -> dict[str, Any]:
         for each in draft.components
     }
     components = [{"name": each.name, "chart": charts[each.name], **each.settings} for each in draft.components]
-    spec = {"application": goal.application, "version": goal.version, "takeOver": True, "components": components}
-    if git := next((p.source for o in draft.origins for p in o.parts if isinstance(p.source, GitPath)), None):
-        spec["source"] = {"repository": without_credentials(git.url), "revision": git.revision}
-    metadata = {"name": default_name(goal.application, goal.version), "namespace": goal.stack}
-    release = {"apiVersion": API_VERSION, "kind": "Release", "metadata": metadata, "spec": spec}
-    try:
-        Release.model_validate(release)
-    except ValidationError as error:
-        msg = f"this cannot be described as a Release: {first_problem(error)}"
-        raise CliError(msg) from error
+    spec: dict[str, Any] = {"application": goal.application, "version": goal.version, "adopts": goal.environment}
+    spec |= {"takeOver": True, "components": components}
+    checked_spec(spec)
     for name, chart in generated.items():
         charts[name]["digest"] = registry.push(chart)
-    return release
+    return release_of(stack, spec)
 
 
 def _with_namespace(obj: Manifest, namespace: str) -> Manifest:
@@ -378,12 +375,11 @@ def _with_namespace(obj: Manifest, namespace: str) -> Manifest:
 
 
 def _later_releases(draft: Draft) -> str:
-    names = [f"--release-name {c.name}={c.helm_release}" for c in draft.components if "releaseName" in c.settings]
     changed = [p.name for o in draft.origins for p in o.parts if p.kustomize or p.variables or p.common_metadata]
     return " ".join(
         (
             f"Later releases need the same components ({', '.join(component.name for component in draft.components)})"
-            f"{' and ' if names else ''}{' '.join(names)}: whatever a release lacks is removed.",
+            f": whatever a release lacks is removed.",
             *(
                 [f"The tool changed the manifests of {', '.join(changed)}: move these changes into your overlay."]
                 if changed
@@ -391,34 +387,3 @@ def _later_releases(draft: Draft) -> str:
             ),
         )
     )
-
-
-def _lines(notes: Sequence[str], todo: Sequence[steps.Step], closing: str) -> Iterator[str]:
-    """Text that a shell reads as comments and commands."""
-
-    def comment(first: str, text: str) -> list[str]:
-        indent = f"# {' ' * len(first)}"
-        wrapper = textwrap.TextWrapper(_WIDTH, f"# {first}", indent, break_long_words=False, break_on_hyphens=False)
-        return wrapper.wrap(output.one_line(text))
-
-    if notes:
-        yield "# Read this first:"
-        yield from (line for note in notes for line in comment("- ", note))
-        yield ""
-    for number, step in enumerate(todo, 1):
-        yield from comment(f"{number}. ", step.text if step.commands else f"BY HAND: {step.text}")
-        yield from map(shlex.join, step.commands)
-        yield ""
-    yield from comment("", closing)
-
-
-def _write(folder: Path, files: Mapping[str, str]) -> None:
-    try:
-        # Values may contain passwords.
-        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for name, text in files.items():
-            (folder / name).touch(mode=0o600)
-            (folder / name).write_text(text, encoding="utf-8")
-    except OSError as error:
-        msg = f"--output-dir {folder}: {error.strerror}"
-        raise CliError(msg) from error

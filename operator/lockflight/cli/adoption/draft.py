@@ -15,16 +15,18 @@ from lockflight.api.release import DEFAULT_COMPONENT
 from lockflight.cli.adoption.build import Builder, Built
 from lockflight.cli.adoption.helm_record import leaves
 from lockflight.cli.adoption.origin import Origin, check_adoptable, refusal, title
+from lockflight.cli.adoption.withheld import Secrecy, text_paths
 from lockflight.cli.commands import CliError
 from lockflight.cli.manifests.chart import GeneratedChart, generate_chart
 from lockflight.cli.manifests.checks import releasable
 from lockflight.cli.manifests.sources import SourceObject
+from lockflight.cli.options import ROOT
 from lockflight.cli.releasespec import merged
 from lockflight.policy.live.facts import has_pods
 from lockflight.policy.plans.argo_hooks import argo_phases, as_helm_hook, with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import group_of
 from lockflight.policy.plans.difference import join_names
-from lockflight.policy.plans.hooks import hook_events, is_hook, name_of
+from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.images import images_of
 from lockflight.policy.tools.artifact import unsupported_objects
 from lockflight.policy.tools.objects import at
@@ -49,6 +51,10 @@ class Goal:
     """The Cluster of the workloads; empty for the hub."""
     context: str = ""
     """Its context in the caller's kubeconfig."""
+    stack_values: Sequence[str] = ()
+    """The files with the values of the stack, if the caller has named them."""
+    root: str = ROOT
+    secrecy: Secrecy = Secrecy()
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +68,8 @@ class DraftedComponent:
     """Its other fields in the Release."""
     objects: Sequence[Manifest]
     origin: Origin | None = None
+    withheld: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The secrets among its values, by path."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +86,8 @@ class Draft:
     """Those that an adopted Helm release has and the new release lacks, so that they would be deleted."""
     former_manager: str = ""
     """The namespace of an Argo CD to which its operator gives more rights in the target than the tier allows."""
+    neighbors: Sequence[str] = ()
+    """Other services in the target that still need their deployer."""
 
     @property
     def objects(self) -> list[Manifest]:
@@ -87,7 +97,7 @@ class Draft:
 
 def draft_components(origins: Sequence[Origin], builder: Builder, goal: Goal) -> Draft:
     """One component for each source. Raises click.ClickException."""
-    secret_values = _secret_values(origins)
+    secret_values = secret_values_of(origins)
     sources = [
         (origin, builder.build(replace(part, secret_values=secret_values), origin.namespace))
         for origin in origins
@@ -105,7 +115,7 @@ def draft_components(origins: Sequence[Origin], builder: Builder, goal: Goal) ->
         left_out = {id(obj): why for obj in built.objects if built.chart is None and (why := _stays_behind(obj))}
         losses += (f"{obj['kind']} {name_of(obj)} {left_out[id(obj)]}" for obj in built.objects if id(obj) in left_out)
         objects = with_helm_hooks(obj for obj in built.objects if id(obj) not in left_out)
-        notes = [*built.notes, *_hooks_that_run(built, objects)]
+        notes = list(built.notes)
         if goal.deployer is not DeployerType.HELM:
             notes += (
                 *_keyed_checksums(objects, goal.deployer),
@@ -128,7 +138,7 @@ def draft_components(origins: Sequence[Origin], builder: Builder, goal: Goal) ->
     return Draft(origins, target, components, losses, secret_values, kept_secrets)
 
 
-def _secret_values(origins: Sequence[Origin]) -> Mapping[str, Any]:
+def secret_values_of(origins: Sequence[Origin]) -> Mapping[str, Any]:
     """Those of all sources, because an Environment gives its values to all of its charts. Raises CliError."""
     parts = [(origin, part) for origin in origins for part in origin.parts]
     values = merged([part.secret_values for _, part in parts])
@@ -144,15 +154,6 @@ def _secret_values(origins: Sequence[Origin]) -> Mapping[str, Any]:
     return values
 
 
-def _hooks_that_run(built: Built, objects: Sequence[Manifest]) -> Iterator[str]:
-    """Without a history in Helm's storage, the first promotion is an installation."""
-    action = "install" if built.part.record is None else "upgrade"
-    hooks = [obj for obj in objects if {f"pre-{action}", f"post-{action}"} & set(hook_events(obj)) and has_pods(obj)]
-    if hooks:
-        names = join_names((f"{obj['kind']} {name_of(obj)}" for obj in hooks), 5)
-        yield f"the first promotion runs the {action} hooks {names}"
-
-
 def _keyed_checksums(objects: Sequence[Manifest], deployer: DeployerType) -> Iterator[str]:
     if not any_secret_data(objects):
         return
@@ -161,7 +162,7 @@ def _keyed_checksums(objects: Sequence[Manifest], deployer: DeployerType) -> Ite
     if restarted:
         names = join_names((f"{obj['kind']} {name_of(obj)}" for obj in restarted), 5)
         yield (
-            f"the first promotion replaces the pods of {names}: their checksum annotations change once, because in "
+            f"the next release replaces the pods of {names}: their checksum annotations change once, because in "
             "an artifact they would let its readers test guesses of the chart's Secrets. To keep them, add --deployer "
             "helm"
         )
@@ -174,7 +175,7 @@ def _exposed_secrets(objects: Sequence[Manifest], values: Mapping[str, Any], dep
     if exposed := [path for path, text in texts if json.dumps(text)[1:-1] in artifact]:
         yield (
             f"the value of {join_names(exposed, 5)} is also in objects that {deployer.product} would get. If the chart "
-            "puts it there, the promotion waits at the gate Binding: add --deployer helm"
+            "puts it there, the next release waits at the gate Binding: add --deployer helm"
         )
 
 
@@ -216,11 +217,11 @@ def _stays_behind(obj: Manifest) -> str:
 def _component(name: str, built: Built, objects: Sequence[Manifest], goal: Goal) -> DraftedComponent:
     usual_name = f"{goal.application}-{name}"
     if built.chart is not None:
-        settings: dict[str, Any] = {
-            "releaseName": built.part.helm_release,
-            **({"values": built.values} if built.values else {}),
-        }
-        return DraftedComponent(name, built.part.helm_release, built.chart, settings, objects)
+        part = built.part
+        secrecy = replace(goal.secrecy, secret=[*goal.secrecy.secret, *text_paths(part.secret_values)])
+        values, withheld = secrecy.withhold(merged([built.values, part.secret_values]), built.objects)
+        settings: dict[str, Any] = {"releaseName": part.helm_release, **({"values": values} if values else {})}
+        return DraftedComponent(name, part.helm_release, built.chart, settings, objects, withheld=withheld)
     released = releasable([SourceObject(obj, Path(built.part.name)) for obj in objects], ())
     chart = generate_chart(f"{usual_name}-manifests", goal.version, {goal.environment: released})
     # The objects belong to that Helm release, and no other one may take them.
@@ -255,6 +256,5 @@ def restart_warning(images: Mapping[str, str]) -> str:
     """For the result of ``images_by_tag``."""
     pinned = (f"{image}@{digest}" if digest else image for image, digest in images.items())
     return (
-        "Lockflight deploys images by digest, so the first promotion replaces the pods of those that have only a tag, "
-        f"by their usual rollout. To keep that out of the move, first deploy these by digest: {join_names(pinned, 8)}"
+        f"the next release pins the digest of {join_names(pinned, 8)}, which replaces the pods that have only the tag"
     )

@@ -130,9 +130,9 @@ def _losses_without_record(secrets: Sequence[str], storage: str, target: str) ->
     if secrets:
         yield f"values from Secret {', '.join(secrets)} are missing"
     if storage != target:
-        yield f"Helm's history stays in namespace {storage}, so the chart is installed anew, with its install hooks"
+        yield f"Helm's history stays in namespace {storage}, and is not copied"
     yield (
-        "Helm's record cannot be read, so it is not known whether pods are replaced: run this again with the "
+        "Helm's record cannot be read, so it is not known whether the draft is what runs: run this again with the "
         f"permission to get Secrets in {storage}"
     )
 

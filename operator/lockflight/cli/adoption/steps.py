@@ -1,12 +1,11 @@
 """The steps of an adoption, in the order in which nothing is pruned or uninstalled.
 
-The old object is paused first and deleted last, and new objects with other names deploy in between. Changed in place,
-it would prune whatever the release lacks, such as the Namespace and Secrets, and Git would write its source back.
+The old object is paused after the approval and deleted last, and new objects with other names follow it. Changed in
+place, it would prune whatever the release lacks, such as the Namespace, and Git would write its source back.
 """
 
 import json
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,6 +14,8 @@ from lockflight.api.deployer import MANAGED_BY_LABEL, DeployerType
 from lockflight.cli.adoption.draft import Draft, Goal
 from lockflight.cli.adoption.helm_record import HelmRecord
 from lockflight.cli.adoption.origin import RESOURCES, Origin, title
+from lockflight.cli.adoption.script import PIPE, apply_stack, close_guard, keep_open, kubectl_in
+from lockflight.cli.adoption.script import Step as Step
 from lockflight.policy.tools.objects import annotation, at
 
 OBJECTS: Final = "objects.yaml"
@@ -30,72 +31,50 @@ _SKIP_RECONCILE: Final = "argocd.argoproj.io/skip-reconcile"
 _APPLY: Final = ("--server-side", "--force-conflicts")
 
 
-@dataclass(frozen=True, slots=True)
-class Step:
-    """What to do. Without commands, a person does it."""
-
-    text: str
-    commands: Sequence[Sequence[str]] = ()
-
-
 def steps_of(
     draft: Draft, goal: Goal, folder: Path, *, release: str, is_new_stack: bool, needs_change: bool
 ) -> Iterator[Step]:
     """The steps for the files in ``folder``."""
-    there = ("kubectl", *((f"--context={goal.context}",) if goal.cluster else ()))
+    there, lockflight = kubectl_in(goal.context), ("lockflight", "-n", goal.stack)
     yield Step(
-        "Compare the draft with what runs. Go on only if this prints nothing, or if you want what it prints.",
+        "Compare the draft with what runs, except for objects with secrets. Go on only if this prints nothing.",
         [(*there, "diff", *_APPLY, "--field-manager=lockflight-adopt", "-f", str(folder / OBJECTS))],
     )
+    yield from keep_open({goal.context: [draft.target]})
+    if records_elsewhere(draft):
+        text = f"Copy Helm's record to {draft.target}, where Lockflight looks for it."
+        yield Step(text, [_through_pipe(draft, goal, HELM_RECORDS, there)])
+    yield _stack(goal, folder, is_new=is_new_stack)
+    if draft.secret_values:
+        text = "Give the stack the values from Secrets, for later releases."
+        yield Step(text, [_through_pipe(draft, goal, SECRET_VALUES, ("kubectl",))])
+    if goal.deployer is not DeployerType.HELM:
+        text = f"Create the new objects of {goal.deployer.product}. They deploy nothing until the next release."
+        kubectl = there if goal.deployer is DeployerType.FLUX else ("kubectl",)
+        yield Step(text, [(*kubectl, "apply", "--server-side", "-f", str(folder / TOOL_OBJECTS))])
+    yield Step(
+        f"Create the release{' and its change' if needs_change else ''}.",
+        [("kubectl", "apply", "--server-side", "-f", str(folder / RELEASE))],
+    )
+    if needs_change:
+        yield Step(f"Have the change approved. Each approver runs: lockflight -n {goal.stack} approve {release}")
+        yield Step("Wait until the change may be carried out.", [(*lockflight, "wait", release)])
     yield Step(
         f"Pause {_titles(draft.origins)}. From here on, Git deploys nothing, and deleting it deletes no workload.",
         [command for origin in draft.origins for command in _pause(origin)],
     )
-    yield from _before_the_guard(draft, folder, there)
-    if is_new_stack:
-        apply = ("apply", *_APPLY, "--field-manager=lockflight-stack", "-f")
-        commands = [("kubectl", *apply, str(folder / STACK))]
-        commands += [(*there, *apply, str(folder / STACK_IN_CLUSTER))] if goal.cluster else []
-        yield Step(
-            f"Create the stack. Keep {STACK_VALUES}: it names the groups that may promote and approve.", commands
-        )
-    else:
-        yield Step(
-            f"Stack {goal.stack} exists. Add the application, the environment, and any needs and argoCD.projects of "
-            f"{folder / STACK_VALUES} to its values, set promotesFrom, and apply it as you did before"
-            f"{f', also in cluster {goal.cluster}' if goal.cluster else ''}."
-        )
-    if draft.secret_values:
-        yield Step(
-            "Give the stack the values from Secrets.", [("kubectl", "create", "-f", str(folder / SECRET_VALUES))]
-        )
-    if goal.deployer is not DeployerType.HELM:
-        text = f"Create the new objects of {goal.deployer.product}. They deploy nothing until Lockflight pins a digest."
-        kubectl = there if goal.deployer is DeployerType.FLUX else ("kubectl",)
-        yield Step(text, [(*kubectl, "create", "-f", str(folder / TOOL_OBJECTS))])
-    lockflight = ("lockflight", "-n", goal.stack)
     yield Step(
-        "Create the release. It cannot be changed later, so first add the evidence that the environment needs.",
-        [("kubectl", "create", "-f", str(folder / RELEASE))],
-    )
-    if needs_change:
-        yield Step(
-            "Have a change approved. Its plan shows objects that Helm did not install as added. Begin with: "
-            f"lockflight -n {goal.stack} change create --release {release} --env {goal.environment} --title TITLE "
-            "--reason WHY --assessment RISK --security-impact IMPACT --strategy Manual --step HOW"
-        )
-    yield Step(
-        "Promote it. That takes the objects over in place. If it fails, nothing is uninstalled.",
+        "Adopt it, which deploys nothing. If that fails, undo the pause, and the old deployer goes on.",
         [(*lockflight, "promote", release, "--env", goal.environment, "--wait")],
     )
-    for origin in draft.origins:
-        if removal := _removal_from_owner(origin):
-            yield Step(removal)
+    yield from _before_the_next_release(draft, there)
+    yield from (Step(removal) for origin in draft.origins if (removal := _removal_from_owner(origin)))
     yield Step(
         f"Delete {_titles(draft.origins)}, if it is still there, and leave the workloads.",
         [command for origin in draft.origins for command in _delete(origin.obj)],
     )
-    yield from _clean_up(draft, folder)
+    yield from _clean_up(draft)
+    yield from close_guard({} if draft.neighbors else {goal.context: [draft.target]})
 
 
 def records_elsewhere(draft: Draft) -> list[HelmRecord]:
@@ -104,11 +83,33 @@ def records_elsewhere(draft: Draft) -> list[HelmRecord]:
     return [record for record in records if record.secret["metadata"]["namespace"] != draft.target]
 
 
-def _before_the_guard(draft: Draft, folder: Path, kubectl: Sequence[str]) -> Iterator[Step]:
-    """What changes the target namespace. Once it belongs to the stack, the guard may refuse that."""
-    if records_elsewhere(draft):
-        text = f"Copy Helm's record to {draft.target}, so that the first promotion is an upgrade, not an installation."
-        yield Step(text, [(*kubectl, "create", "-f", str(folder / HELM_RECORDS))])
+def _stack(goal: Goal, folder: Path, *, is_new: bool) -> Step:
+    if goal.stack_values:
+        return apply_stack(goal.stack, goal.stack_values, goal.root, {"": "", goal.cluster: goal.context})
+    if not is_new:
+        return Step(
+            f"Stack {goal.stack} exists. Run this command again with --stack-values FILE, which adds to its values. "
+            f"Or add what they lack of {folder / STACK_VALUES}, and apply them as you did before"
+            f"{f', also in cluster {goal.cluster}' if goal.cluster else ''}."
+        )
+    apply = ("apply", *_APPLY, "--field-manager=lockflight-stack", "-f")
+    commands: list[Sequence[str]] = [("kubectl", *apply, str(folder / STACK))]
+    commands += [(*kubectl_in(goal.context), *apply, str(folder / STACK_IN_CLUSTER))] if goal.cluster else []
+    return Step(f"Create the stack. Keep {STACK_VALUES}: it names the groups that may promote and approve.", commands)
+
+
+def _through_pipe(draft: Draft, goal: Goal, document: str, kubectl: Sequence[str]) -> tuple[str, ...]:
+    """Applies a document with secrets, which is in no file."""
+    objects = [origin.obj for origin in draft.origins]
+    return (
+        *("lockflight", "-n", goal.stack, "adopt", objects[0]["metadata"]["namespace"]),
+        *(f"--from={obj['kind'].lower()}/{obj['metadata']['name']}" for obj in objects),
+        *(f"--application={goal.application}", f"--env={goal.environment}", f"--print={document}"),
+        *(PIPE, *kubectl, "apply", "--server-side", "-f", "-"),
+    )
+
+
+def _before_the_next_release(draft: Draft, kubectl: Sequence[str]) -> Iterator[Step]:
     if draft.kept_secrets:
         annotate = ("annotate", "--overwrite", "secret", *draft.kept_secrets, "helm.sh/resource-policy=keep")
         yield Step("Keep the Secrets that the release does not have.", [(*kubectl, "-n", draft.target, *annotate)])
@@ -120,7 +121,7 @@ def _before_the_guard(draft: Draft, folder: Path, kubectl: Sequence[str]) -> Ite
         )
 
 
-def _clean_up(draft: Draft, folder: Path) -> Iterator[Step]:
+def _clean_up(draft: Draft) -> Iterator[Step]:
     records = records_elsewhere(draft)
     if records:
         places = ((record.secret["metadata"]["namespace"], f"owner=helm,name={record.name}") for record in records)
@@ -128,8 +129,6 @@ def _clean_up(draft: Draft, folder: Path) -> Iterator[Step]:
             "Delete Helm's old records. With them, helm uninstall would delete the workloads.",
             [("kubectl", "-n", namespace, "delete", "secret", "-l", labels) for namespace, labels in places],
         )
-    if files := [*([SECRET_VALUES] if draft.secret_values else ()), *([HELM_RECORDS] if records else ())]:
-        yield Step("Delete the files with secrets.", [("rm", *(str(folder / name) for name in (OBJECTS, *files)))])
 
 
 def _titles(origins: Sequence[Origin]) -> str:

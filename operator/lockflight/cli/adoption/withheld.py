@@ -1,0 +1,134 @@
+"""Finds the secrets among Helm values, which Helm does not mark, and puts a placeholder in their place."""
+
+import base64
+import hashlib
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from fnmatch import fnmatchcase
+from typing import Any, Final
+from urllib.parse import quote_plus
+
+from lockflight.api.common import Manifest
+from lockflight.api.release import WITHHELD
+from lockflight.policy.tools.outside import texts_in
+
+_PASSWORD: Final = r"(?:pass(?:word|wd|phrase)|pwd|(?<!by)pass|token)s?"  # noqa: S105
+_KEY: Final = (
+    r"(?:secrets?|credentials?|authorization|dsn|salt|connection[-_]?string|webhook[-_]?url"
+    r"|(?:api|access|account|secret|private|license|signing|encryption|master|auth|app|client)[-_.]?keys?)"
+)
+_PASSWORD_NAME: Final = re.compile(rf"{_PASSWORD}(?:\.value)?$", re.IGNORECASE)
+_KEY_NAME: Final = re.compile(rf"{_KEY}(?:\.value)?$|(?:secrets|credentials|passwords|tokens)\.[^.]+$", re.IGNORECASE)
+_SECRET_IN_TEXT: Final = re.compile(
+    rf"""://[^\s/:@]{{0,256}}:(?!\$[({{])[^\s/]{{1,256}}@|PRIVATE KEY-----|\bBearer \w"""
+    rf"""|(?:(?<!proxy_){_PASSWORD}|{_KEY})["']? ?[:=] ?["']?(?!\$[({{]|\{{\{{|true\b|false\b)[^\s"']""",
+    re.IGNORECASE,
+)
+_SALTED_HASH: Final = re.compile(r"\$(?:2[abxy]|apr1|argon2id)\$")
+_BASE64: Final = re.compile(r"[A-Za-z0-9+/]{8,}={0,2}")
+_REFERENCES: Final = ("name", "secretName", "key", "kind")
+_MIN_LENGTH: Final = 4
+"""A shorter text is in a Secret by chance."""
+
+
+@dataclass(frozen=True, slots=True)
+class Secrecy:
+    """What the caller knows better: patterns for paths such as ``db.password``."""
+
+    secret: Sequence[str] = ()
+    public: Sequence[str] = ()
+
+    def withhold(self, values: Manifest, objects: Sequence[Manifest]) -> tuple[dict[str, Any], dict[str, str]]:
+        """The values with placeholders, and the secrets by path. ``objects`` were rendered from the values."""
+        usage, secrets = _Usage(objects), dict[str, str]()
+
+        def visit(value: Any, path: str, meaning: str) -> Any:
+            """``meaning`` is the path without positions, and with the name of a pair of name and value."""
+            if isinstance(value, Mapping):
+                named = {"value": value["name"]} if "name" in value else {}
+                return {k: visit(each, f"{path}.{k}", f"{meaning}.{named.get(k, k)}") for k, each in value.items()}
+            if isinstance(value, list):
+                return [visit(each, f"{path}.{index}", meaning) for index, each in enumerate(value)]
+            if value in (None, "") or isinstance(value, bool) or _is_among(path[1:], self.public):
+                return value
+            if _is_among(path[1:], self.secret) or usage.is_secret(meaning, value):
+                secrets[path[1:]] = str(value)
+                return WITHHELD
+            return value
+
+        return visit(values, "", ""), secrets
+
+
+def text_paths(value: Any, path: str = "") -> Iterator[str]:
+    """The paths of all texts among values."""
+    if isinstance(value, Mapping | list):
+        for key, member in value.items() if isinstance(value, Mapping) else enumerate(value):
+            yield from text_paths(member, f"{path}.{key}")
+    elif isinstance(value, str):
+        yield path[1:]
+
+
+def _is_among(path: str, patterns: Sequence[str]) -> bool:
+    return any(path == each or fnmatchcase(path, each) or fnmatchcase(path, f"{each}.*") for each in patterns)
+
+
+class _Usage:
+    """Where a chart has put its values."""
+
+    def __init__(self, objects: Sequence[Manifest]) -> None:
+        self._hidden = {text for obj in objects if obj.get("kind") == "Secret" for text in _contents(obj)}
+        visible = [obj.get("metadata") if obj.get("kind") == "Secret" else obj for obj in objects]
+        scalars = list(_scalars(visible))
+        self._visible = "\0".join(text for _, text in scalars)
+        self._hidden.update(map(_decoded, re.findall(f"Basic ({_BASE64.pattern})", self._visible)))
+        self._hashes_passwords = any(map(_SALTED_HASH.search, (*self._hidden, self._visible)))
+        self._references = {text for key, text in scalars if key in _REFERENCES}
+        labels = (text for _, text in texts_in(visible, "labels"))
+        self._names = "\0".join((*self._references, *labels, *(text for key, text in scalars if key == "image")))
+
+    def is_secret(self, meaning: str, value: object) -> bool:
+        text = str(value).strip()
+        if text.lower() in ("", "true", "false") or (not isinstance(value, str) and len(text) < _MIN_LENGTH):
+            return False
+        if _PASSWORD_NAME.search(meaning) or _SECRET_IN_TEXT.search(text) or _SALTED_HASH.search(text):
+            return True
+        if _KEY_NAME.search(meaning) and text not in self._references:
+            return True
+        if text in self._hidden:
+            return text not in (self._names if isinstance(value, str) else self._visible)
+        # A text of several lines is usually indented on its way into a file.
+        lines = [line.strip() for line in text.splitlines()] if isinstance(value, str) else []
+        unseen = (line for line in lines if len(line) >= _MIN_LENGTH and line not in self._visible)
+        return any(map(self._may_be_hidden, unseen))
+
+    def _may_be_hidden(self, text: str) -> bool:
+        """Nothing shows from which value a salted hash was made."""
+        forms = (text, json.dumps(text)[1:-1], quote_plus(text), hashlib.sha256(text.encode()).hexdigest())
+        return self._hashes_passwords or any(form in each for form in forms for each in self._hidden)
+
+
+def _contents(secret: Manifest) -> Iterator[str]:
+    """Also encoded, as some charts expect their values, and decoded twice, as for the login of a registry."""
+    for _, text in _scalars([secret.get("data"), secret.get("stringData")]):
+        for form in (text.strip(), _decoded(text)):
+            yield from (form, *map(_decoded, _BASE64.findall(form)))
+
+
+def _decoded(text: str) -> str:
+    with suppress(ValueError):
+        return base64.b64decode(text).decode(errors="replace").strip()
+    return ""
+
+
+def _scalars(value: Any, key: str = "") -> Iterator[tuple[str, str]]:
+    if isinstance(value, Mapping):
+        for name, member in value.items():
+            yield from _scalars(member, name)
+    elif isinstance(value, list):
+        for member in value:
+            yield from _scalars(member, key)
+    elif value is not None:
+        yield key, str(value)
