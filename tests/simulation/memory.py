@@ -175,6 +175,14 @@ class MemoryStage(HubStage):
         if self.model.rules.reviews:
             await self.git.read(list(self.all("Release")))
 
+    async def interrupt(self, phase: str) -> None:
+        """The connector is a process of its own, so it reads the tickets while the operator waits."""
+        has_steps = any(when == phase for when, _ in self.interruptions)
+        await super().interrupt(phase)
+        if has_steps and self.model.rules.tickets:
+            await self._connector.run()
+            self._watch()
+
     async def compare(self) -> None:
         """Look for drift, as the operator does every minute."""
         await self.settle()

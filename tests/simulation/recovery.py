@@ -24,7 +24,11 @@ class Actions(Mistaken):
         return f"{self.stage.stack}-{version}" if version else None
 
     async def look(self) -> set[Reason]:
-        return read_status(self.stage)
+        if any(each.replaced_by_hand for each in self.model.targets.values()):
+            # It shows as drift once the target has been compared.
+            await self.stage.compare()
+            await self.stage.settle()
+        return read_status(self.stage) if self.stage.is_running else set()
 
     async def look_back(self) -> None:
         await read_reports(self.stage)

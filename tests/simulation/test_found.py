@@ -169,6 +169,24 @@ HISTORIES = {
         *promoted("1.0.0", "third"),
         step("wait", minutes=15),
     ),
+    "a watch period gets all its values after a later release has backed out": (
+        Rules(watch=True),
+        *shipped("1.0.0", "first"),
+        step("fail", component="app"),
+        *shipped("1.1.0", "second"),
+        step("wait", minutes=3 * 60),
+    ),
+    "a rollback by hand during a Helm test": (
+        Rules(smoke_test=True),
+        *shipped("1.0.0", "first"),
+        Step("roll_back_by_hand", within="Verifying"),
+        *shipped("1.1.0", "second", components=("app", "web")),
+    ),
+    "a ticket is rejected between two components": (
+        Rules(tickets=True),
+        Step("decide", {"change": "chg-first", "person": "alice", "word": "Rejected"}, within="Deploying"),
+        *shipped("1.0.0", "first", components=("app", "web")),
+    ),
 }
 
 

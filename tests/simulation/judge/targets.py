@@ -124,6 +124,11 @@ def measured(model: Model, check: str, place: Place, version: str, at: datetime,
         message = f"the {check} of {promotion.name} in {place} got a value from {begins}, before its deployment"
         model.expect(5, "the previous release", begins > start.at, message)
         (start.values if check == "verification" else start.watched).append(value)
+    elif check != "verification" and promotion is not None and promotion.ended and promotion.ended <= at - RANGE:
+        # A watch period continues after a later promotion has backed out.
+        own = [start for start, each in begun if each.version == version and start.verified]
+        if own and {*model.targets[place].runs.values()} == {version}:
+            max(own, key=lambda each: each.moment).watched.append(value)
 
 
 def verified(model: Model, promotion: Promotion, place: Place, now: datetime) -> None:
