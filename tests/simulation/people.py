@@ -147,7 +147,7 @@ class People:
     async def recreate_release(self, version: str, other_content: bool = False) -> str | None:
         await self.up_to_date()
         facts, manifest = self.model.releases.get(version), self._release(version)
-        if facts is None or (manifest and manifest["status"].get("inUse")):
+        if facts is None or (manifest and manifest.get("status", {}).get("inUse")):
             return None
         if manifest is not None:
             self.stage.delete(manifest)
@@ -161,7 +161,7 @@ class People:
     async def delete(self, kind: str, name: str) -> str | None:
         await self.up_to_date()
         manifest = self._release(name) if kind == "Release" else self.stage.find(kind, name)
-        if manifest is None or manifest["status"].get("inUse"):
+        if manifest is None or manifest.get("status", {}).get("inUse"):
             return None
         self.stage.delete(manifest)
         if kind == "Promotion":
@@ -172,7 +172,7 @@ class People:
 
     async def scan(self, version: str, result: str = "Failed") -> str | None:
         await self.up_to_date()
-        if (manifest := self._release(version)) is None or "digest" not in manifest["status"]:
+        if (manifest := self._release(version)) is None or "digest" not in manifest.get("status", {}):
             return None
         entry = {"type": manifests.SCAN, "result": result, "by": "ci", "releaseDigest": manifest["status"]["digest"]}
         await self._add(manifest, "evidence", **entry, **({"reason": "a false positive"} if result == "Passed" else {}))
@@ -194,7 +194,7 @@ class People:
     async def sign_off(self, promotion: str, word: str = "Approved") -> str | None:
         await self.up_to_date()
         manifest, facts = self.stage.find("Promotion", promotion), self.model.promotions.get(promotion)
-        if manifest is None or facts.environment != UAT or "verifiedAt" not in manifest["status"]:
+        if manifest is None or facts.environment != UAT or "verifiedAt" not in manifest.get("status", {}):
             return None
         status = manifest["status"]
         last_word = status["signOffs"][-1]["decision"] if status.get("signOffs") else None
@@ -289,7 +289,7 @@ class People:
         """The conditions of its approvals are met."""
         await self.up_to_date()
         manifest = self._open_change(change)
-        unmet = manifest["status"].get("unmetConditions") if manifest else None
+        unmet = manifest.get("status", {}).get("unmetConditions") if manifest else None
         if not unmet or not await self._decide(change, "carol", confirms=[each["index"] for each in unmet]):
             return None
         for decision in self.model.changes[change].decisions:
@@ -346,7 +346,7 @@ class People:
 
     def _ticket(self, change: Manifest) -> Any:
         """The ticket for the current plan, if people can reach it."""
-        status = change["status"]
+        status = change.get("status", {})
         record = (status.get("tickets") or [{}])[-1]
         is_current = (record.get("generation"), record.get("planDigest")) == (
             change["metadata"]["generation"],
@@ -392,7 +392,7 @@ class People:
     async def review(self, change: str, outcome: str = "Successful", accepts: bool = False) -> str | None:
         await self.up_to_date()
         manifest = self._open_change(change)
-        if manifest is None or manifest["status"].get("phase") != "Review":
+        if manifest is None or manifest.get("status", {}).get("phase") != "Review":
             return None
         owed = {debt["gate"] for debt in manifest["status"].get("debts", ()) if "settledBy" not in debt}
         accepted = sorted(owed - {"Ratification", "Review"}) if accepts else []
@@ -472,12 +472,15 @@ class People:
         manifest = self.stage.find("FreezeWindow", freeze)
         if manifest is None or "lift" in manifest["spec"]:
             return None
+        roles = ["cab"] * ("override" in manifest["spec"]) + ["board"] * self.model.rules.governed
+        if roles and self.stage.is_interrupted:
+            # Nobody can approve the lift before the operator has seen it.
+            return None
         await self.stage.edit(manifest, "petra", lift={"reason": "it is over"})
         self.model.freezes.pop(freeze, None)
-        for role, is_needed in (("cab", "override" in manifest["spec"]), ("board", self.model.rules.governed)):
-            if is_needed:
-                await self.up_to_date()
-                await self._approve_rule(self.stage.find("FreezeWindow", freeze), role)
+        for role in roles:
+            await self.up_to_date()
+            await self._approve_rule(self.stage.find("FreezeWindow", freeze), role)
         return f"petra lifts {freeze}"
 
     async def hold_production(self, held: bool = True) -> str | None:
@@ -511,7 +514,7 @@ class People:
             await self.stage.edit(manifest, "petra", **dict.fromkeys(manifest["spec"]) | spec)
 
     async def approve_rules(self) -> str | None:
-        if not self.model.rules.governed:
+        if not self.model.rules.governed or self.stage.is_unseen(self.stage.find("Environment", PRODUCTION)):
             return None
         await self.up_to_date()
         self.model.rules_are_approved = True

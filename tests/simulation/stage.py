@@ -84,6 +84,11 @@ class Stage(ABC):
     def status(self, kind: str, name: str) -> Manifest:
         return (self.find(kind, name) or {}).get("status", {})
 
+    def is_unseen(self, manifest: Manifest) -> bool:
+        """Whether it was written while the operator is busy, so that it has no digest to approve yet."""
+        seen = manifest.get("status", {}).get("observedGeneration")
+        return self.is_interrupted and seen != manifest["metadata"]["generation"]
+
     def all(self, kind: str) -> Iterator[Manifest]:
         return iter([manifest for key, manifest in self.objects.items() if key[0] == kind])
 

@@ -203,3 +203,11 @@ def test_a_back_out_after_the_backup_is_no_drift_and_leaves_every_component_ours
     steps = (*BACKED_OUT_AFTER_THE_BACKUP, *third)
     outcome = play(History(Rules(), steps))
     assert (outcome.findings, outcome.story[-1]) == ([], "    third ends as Succeeded"), "\n".join(outcome.story)
+
+
+def test_nobody_approves_a_lift_that_the_operator_has_not_seen():
+    freeze = Step("freeze", {"name": "stop"}, within="Deploying")
+    lift = Step("lift", {"freeze": "stop"}, within="Deploying")
+    steps = (freeze, lift, *shipped("1.0.0", "first"), step("recover", then="release"))
+    outcome = play(History(Rules(governed=True), steps))
+    assert (outcome.findings, outcome.story[-1]) == ([], "    last ends as Succeeded"), "\n".join(outcome.story)

@@ -331,7 +331,7 @@ class Team:
 
     def _decide(self, label: str, by: str, word: str = "Approved", role: str = "cab", **fields: Any) -> str | None:
         change, manifest = self._change(label)
-        if not (digest := manifest.get("status", {}).get("planDigest")):
+        if self.stage.is_unseen(manifest) or not (digest := manifest.get("status", {}).get("planDigest")):
             return None
         self.stage.add(
             manifest, "approvals", {"role": role, "decision": word, "by": by, "planDigest": digest, **fields}

@@ -71,7 +71,8 @@ class Rulers(Team):
             is_rejected = any(each.decision == "Rejected" for each in rule.words)
             if not rule.waits or is_rejected or name == but or (word == "Rejected" and rule.in_force is None):
                 continue
-            manifest = self._rule(name)
+            if self.stage.is_unseen(manifest := self._rule(name)):
+                continue
             asked = members[: 1 if word == "Rejected" else facts.settings.approvals - fewer]
             people = [each for each in asked if each not in {said.person for said in rule.words}]
             for person in people if (digest := manifest["status"].get("planDigest")) else ():
