@@ -41,7 +41,7 @@ from lockflight.insight.documents.cadence import (
 from lockflight.insight.documents.environment import environment_history, period_text
 from lockflight.insight.documents.model import Document
 from lockflight.insight.documents.release import release_note
-from lockflight.insight.maturity import Maturity, Thresholds, TrainMetrics, maturity
+from lockflight.insight.maturity import Maturity, Thresholds, TrainMetrics, counted_since, maturity
 from lockflight.insight.process.rules import Process
 from lockflight.insight.strategy.document import PERIOD, SIGNATURES, strategy_document
 from lockflight.operations.reports import CHANGE_SIGNATURES, change_document
@@ -234,14 +234,15 @@ def cadence(
     )
     recent = recent_figures(history.promotions, history.releases, history.changes, names, app.now())
     trains = _last(app, calendars[0], count) if calendars else ()
-    gap = describe_gap(recorded, first_counted(trains, app.now()))
+    since = counted_since(calendars[0], trains, app.now()) if calendars else None
+    gap = describe_gap(recorded, first_counted(trains, app.now(), since))
     if gap and not app.as_data:
         output.note(gap)
     if not calendars:
         _without_trains(app, recent, delivery, gap)
         return
     calendar = calendars[0]
-    metrics = maturity(trains, history.promotions, history.releases, history.changes, names, limits)
+    metrics = maturity(trains, history.promotions, history.releases, history.changes, names, limits, since=since)
     if delivery.form or delivery.target:
         cadence_report = cadence_document(stack, calendar, metrics, recent, app.now(), gap=gap)
         deliver(app, cadence_report, delivery, ZoneInfo(calendar.spec.time_zone))

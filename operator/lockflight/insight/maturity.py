@@ -8,7 +8,8 @@ from typing import Final
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.api.releasecalendar import TrainStatus
+from lockflight.api.releasecalendar import ReleaseCalendar, TrainStatus
+from lockflight.policy.calendar.trains import past_trains
 from lockflight.policy.delivery import Deployment, deployments, median_duration, per_deployment, rollbacks, started_at
 
 WITHOUT_TRAIN: Final = "outside trains"
@@ -86,28 +87,39 @@ class Maturity:
         return not self.against
 
 
-def maturity(
+def counted_since(calendar: ReleaseCalendar, trains: Sequence[TrainStatus], now: datetime) -> datetime | None:
+    """When the calendar was created, if ``trains`` are all that it has had. Raises InvalidTime.
+
+    Something may go live before the first train: an emergency, or a release whose train was moved afterward.
+    """
+    return calendar.metadata.creation_timestamp if len(trains) == len(past_trains(calendar, now)) else None
+
+
+def maturity(  # noqa: PLR0913
     trains: Sequence[TrainStatus],
     promotions: Iterable[Promotion],
     releases: Mapping[str, Release],
     changes: Mapping[str, ChangeRequest],
     production: Iterable[str],
     thresholds: Thresholds,
+    *,
+    since: datetime | None = None,
 ) -> Maturity:
     """Calculate the metrics of ``trains``. ``production`` names the production environments.
 
     A deployment or rollback belongs to the train during whose production period it started, if any. Passages
-    belong to the train that deployed the release to production.
+    belong to the train that deployed the release to production. What began before the first train counts only from
+    ``since`` on.
     """
     all_promotions, production = tuple(promotions), tuple(production)
     rows = {t.name: TrainMetrics(t.name) for t in trains} | {WITHOUT_TRAIN: TrainMetrics(WITHOUT_TRAIN)}
     train_by_release: dict[str, str] = {}
     for deployment in deployments(all_promotions, releases, changes, production):
-        if (train := _train_at(trains, deployment.started_at)) is not None:
+        if (train := _train_at(trains, deployment.started_at, since)) is not None:
             rows[train] = _add_deployment(rows[train], deployment)
             train_by_release.setdefault(deployment.promotion.spec.release_ref.name, train)
     for rollback in rollbacks(all_promotions, changes, production):
-        if (train := _train_at(trains, rollback.started_at)) is not None:
+        if (train := _train_at(trains, rollback.started_at, since)) is not None:
             so_far = rows[train]
             rows[train] = replace(
                 so_far, rollbacks=so_far.rollbacks + 1, emergencies=so_far.emergencies + rollback.emergency
@@ -126,9 +138,9 @@ def maturity(
     return Maturity(metrics, total, tuple(_reasons_against(metrics, total, thresholds)))
 
 
-def _train_at(trains: Sequence[TrainStatus], instant: datetime) -> str | None:
-    """The name of the row in which something counts that began then; None before the first train."""
-    if not any(train.production <= instant for train in trains):
+def _train_at(trains: Sequence[TrainStatus], instant: datetime, since: datetime | None) -> str | None:
+    """The name of the row in which something counts that began then; None before the report's period."""
+    if (since is None or instant < since) and not any(train.production <= instant for train in trains):
         return None
     return next((train.name for train in trains if train.production <= instant < train.production_until), WITHOUT_TRAIN)
 

@@ -87,6 +87,20 @@ def test_only_the_last_trains_count(api: FakeApi) -> None:
     assert "trains with deployments: 2 (minimum 3)" in text
 
 
+@pytest.mark.parametrize(("trains", "deployments", "failed"), [("3", 3, 1), ("2", 2, 0)])
+def test_moving_the_first_train_hides_none_of_its_failures(
+    api: FakeApi, trains: str, deployments: int, failed: int
+) -> None:
+    move = {"name": "2026.12", "production": "2026-12-08T09:00:00", "reason": "an incident"}
+    calendar = obj("ReleaseCalendar", "four-weekly", {**FOUR_WEEKLY, "movedTrains": [move]})
+    calendar["metadata"]["creationTimestamp"] = "2026-11-02T08:00:00Z"
+    before_the_calendar = went("1.0.0", -8)
+    for each in (calendar, *before_the_calendar, *went("2.0.0", 0, phase="RolledBack")):
+        api.put(each)
+    total = data(run(api, "report", "cadence", "--trains", trains, "-o", "json", clock=Later()))["total"]
+    assert (total["deployments"], total["failed"]) == (deployments, failed)
+
+
 def test_figures_and_thresholds_are_available_as_data(api: FakeApi) -> None:
     found = data(run(api, "report", "cadence", "-o", "json", clock=Later()))
     assert (found["calendar"], found["ready"], found["against"]) == ("payments/four-weekly", True, [])

@@ -62,9 +62,9 @@ def describe_gap(recorded: DeliveryRecords | None, since: datetime) -> str:
     return ""
 
 
-def first_counted(trains: Sequence[TrainStatus], now: datetime) -> datetime:
+def first_counted(trains: Sequence[TrainStatus], now: datetime, since: datetime | None = None) -> datetime:
     """When the longest period of the report begins."""
-    return min([now - max(WINDOWS.values()), *(train.production for train in trains)])
+    return min([now - max(WINDOWS.values()), since or now, *(train.production for train in trains)])
 
 
 def _not_included(gap: str) -> Section | None:

@@ -17,7 +17,7 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.insight.documents.cadence import WITHOUT_TRAIL, cadence_document, describe_gap, first_counted
 from lockflight.insight.documents.model import Document
-from lockflight.insight.maturity import Thresholds, maturity
+from lockflight.insight.maturity import Thresholds, counted_since, maturity
 from lockflight.insight.views import delivery as view
 from lockflight.insight.views.board import ordered
 from lockflight.policy.audit.deliveries import DeliveryHistory, DeliveryRecords
@@ -189,7 +189,10 @@ def _cadence(
     if not trains:
         return None
     recent = recent_figures(history.promotions, history.releases, history.changes, production, visit.now)
-    figures = maturity(trains, history.promotions, history.releases, history.changes, production, Thresholds())
+    since = counted_since(calendars[0], trains, visit.now)
+    figures = maturity(
+        trains, history.promotions, history.releases, history.changes, production, Thresholds(), since=since
+    )
     # The page itself says so if the trail was not read.
-    gap = describe_gap(recorded, first_counted(trains, visit.now)) if recorded else ""
+    gap = describe_gap(recorded, first_counted(trains, visit.now, since)) if recorded else ""
     return cadence_document(stack, calendars[0], figures, recent, visit.now, visit.zone, gap)
