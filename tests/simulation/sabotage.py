@@ -17,7 +17,6 @@ from tests.simulation.search import Played
 from tests.simulation.sorts import Seed
 
 PROJECT = Path(__file__).parents[2]
-_MAX_HISTORIES = 4
 _STEPS_AFTER = 2
 """A promotion that is let through may need a moment to do harm."""
 _CLOSE_WITH = {"Order": ("Artifacts",)}
@@ -83,7 +82,7 @@ def without_each_gate(played: Sequence[Played]) -> Iterator[tuple[str, int, tupl
             if reason.gate == gate
         ]
         relevant.sort(key=lambda pair: pair[0])
-        noticed = (_without(gate, each, steps) for steps, each in relevant[:_MAX_HISTORIES])
+        noticed = (_without(gate, each, steps) for steps, each in relevant)
         yield gate, len({each.seed for _, each in relevant}), next(filter(None, noticed), None)
 
 
