@@ -112,3 +112,15 @@ def test_a_service_leaves_a_namespace_that_stays_guarded(stack: Stack) -> None:
                 namespace=target,
             )
     the_rest_goes_on(stack)
+
+
+def test_no_automatic_promotion_takes_it_back(stack: Stack) -> None:
+    stack.install([{"name": "integration", "tier": "Integration"}])
+    first = stack.release("1.0.0")
+    stack.wait_for_phase(f"{first}-integration", "Succeeded")
+    lockflight(stack, "remove", stack.name, "--env", "integration", "--keep-running")
+    stack.wait_for_phase(f"{first}-integration-remove", "Succeeded")
+
+    second = stack.release("1.1.0")
+    stack.wait_for_gate(f"{second}-integration", "Binding", "NoLongerManaged")
+    stack.wait_for_phase(stack.promote(second, "integration", name="back"), "Succeeded")

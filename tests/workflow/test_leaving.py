@@ -89,6 +89,12 @@ async def test_leaving_production_is_a_change_and_reports_say_that_nothing_was_d
         assert "andover" in report or "handed over" in report, report
         assert not any(word in report for word in ("Removed", "Removal", "is uninstalled")), report
 
+    await company.run("jo", "remove payments --env integration --keep-running")
+    await company.advance(minutes=1)
+    assert "to take it back" not in await company.run("jo", "plan payments-1.0.0 --env integration", exit_code=None)
+    await company.run("jo", "promote payments-1.0.0 --env integration")
+    assert await targets(company) == [("payments-1.0.0", TARGET)]
+
 
 @pytest.mark.parametrize(("approved", "asked"), [({"removal": KEEP}, {}), ({}, {"removal": KEEP})])
 async def test_an_approval_covers_only_its_kind_of_removal(approved: dict[str, Any], asked: dict[str, Any]) -> None:

@@ -88,7 +88,7 @@ def full(kind: str) -> list[Json]:
                 "spec.unauthorized.application": "payments",
                 "spec.revertDrift.drift": "sha256:" + "a" * 64,
             }
-            return [*found, canceled, change(found[0], marked)]
+            return [*found, canceled, *(change(found[0], each) for each in (marked, HANDOVER, OLD_COPY))]
         case "ChangeSystem":
             types = dict.fromkeys(("standard", "normal", "emergency"), "12")
             blackouts = {
@@ -114,7 +114,7 @@ def full(kind: str) -> list[Json]:
             jira = {"serviceDeskId": "1", "requestTypeId": "2", "requestTypes": types, "internalPlan": True}
             jira |= {"apiUrl": "https://api.atlassian.com/ex/jira/1", "standardTransition": "Ready"}
             return [*found, change(found[0], mapped), change(found[0], {"spec.type": "Jira", "spec.jira": jira})]
-        case "Promotion" | "ChangeRequest":
+        case "Promotion":
             return [*found, change(found[0], HANDOVER), change(found[0], OLD_COPY)]
         case "Cluster":
             more = change(found[0], {"spec.mode": "Pull", "spec.kubeconfigSecretRef": DROP})

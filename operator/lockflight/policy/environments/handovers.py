@@ -1,5 +1,7 @@
 """Applications that were removed and kept running, for another deployer or for another name."""
 
+from fnmatch import fnmatchcase
+
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
@@ -44,3 +46,11 @@ def was_handed_over(s: Snapshot) -> bool:
     last = TargetHistory.of(s).last_change() if any(each.spec.hands_over for each in s.other_promotions) else None
     is_own = last is not None and last.status.application == application
     return last is not None and is_own and last.spec.hands_over and last.status.phase is Phase.SUCCEEDED
+
+
+def is_automatic(s: Snapshot) -> bool:
+    """Whether the operator has created the promotion. Only where stamps are in force does it name its account."""
+    meta = s.promotion.metadata
+    is_by_operator = meta.creator is None or fnmatchcase(meta.creator, "system:serviceaccount:*:lockflight")
+    # One that is only imagined, for a change or a forecast, has no creator either.
+    return is_by_operator and bool(meta.resource_version and s.effective and s.effective.spec.auto_promote)

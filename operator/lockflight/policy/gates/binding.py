@@ -9,7 +9,7 @@ from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Ti
 from lockflight.api.deployer import tool_in
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
 from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
-from lockflight.policy.environments.handovers import former_names, was_handed_over
+from lockflight.policy.environments.handovers import former_names, is_automatic, was_handed_over
 from lockflight.policy.environments.places import how_to_regain_access
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.gates.tool_settings import with_tool_settings
@@ -173,7 +173,7 @@ def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdic
     if inputs.rollback or inputs.removal:
         given_away = (application,) if was_handed_over(s) else former_names(inputs.environment, inputs.release)
     else:
-        given_away = (application,) if s.promotion.metadata.creator is None and was_handed_over(s) else ()
+        given_away = (application,) if is_automatic(s) and was_handed_over(s) else ()
     if not given_away:
         return None
     return denied(
