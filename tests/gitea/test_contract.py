@@ -116,6 +116,7 @@ async def test_a_stacked_pull_request_keeps_its_approval_when_it_gets_its_target
     repository.retarget(upper, "main")
     pull = await merged(server, repository, repository.merge(upper, style))
     assert (pull.is_merged_unchanged, [each.is_for_same_changes for each in pull.reviews]) == (True, [True])
+    assert pull.commits == (pull.merge_commit,)
 
 
 async def test_somebody_who_hides_their_activity_is_an_unknown_pusher(server, repository, gitea):

@@ -75,6 +75,8 @@ class Gitea(Server):
             merged = fast_forwarded(proposal.commits, head, base)
         else:
             merged = await self._copied(repository, number, commit, first_parent_path(proposal.commits, head))
+            if merged is not None and merged.commits[1:]:
+                merged = await self._last_push_of(repository, proposal.base_branch, merged)
             onto = next(iter(commit.parents), None)
             if merged is None and onto and await self._has_changes_of(repository, base, head, onto, commit.sha):
                 merged = Merged((commit.sha,), onto)
@@ -154,6 +156,12 @@ class Gitea(Server):
                 return None
             added.append(commit.sha)
         return Merged(tuple(added), commit.parents[0])
+
+    async def _last_push_of(self, repository: Repository, branch: str, merged: Merged) -> Merged:
+        """What looks like the beginning of a rebase may have come earlier, as with the lower part of a stack."""
+        heads = await self._log(repository).heads(branch, {*merged.commits, merged.onto})
+        onto = next((commit for commit in merged.commits[1:] if commit in heads), None)
+        return Merged(merged.commits[: merged.commits.index(onto)], onto) if onto else merged
 
     async def _are_equal(self, one: str, other: str) -> bool:
         try:
