@@ -493,3 +493,15 @@ def test_an_unknown_name_lists_open_promotions_first_and_counts_the_rest() -> No
     assert "payments has payments-2.4.0-production, " in message
     assert ", and 3 more" in message
     assert "payments has payments-1.3.0-uat, payments-2.4.0-production" in run(api, "why", "payments-1.3-uat").stderr
+
+
+@pytest.mark.parametrize(("phase", "is_advised"), [("Waiting", True), ("Rejected", False), ("Aborted", False)])
+def test_why_gives_no_advice_from_a_gate_that_is_no_longer_evaluated(phase: str, is_advised: bool) -> None:
+    command = "lockflight -n payments confirm chg-1 --role cab"
+    unmet = {"name": "ChangeControl", "outcome": "Waiting", "reason": "ConditionUnmet", "message": f"run {command}"}
+    manifest = promotion("2.4.0", "production", phase, gates=[unmet | {"retryAt": "2026-12-01T09:00:00Z"}])
+    api, name = FakeApi(manifest), manifest["metadata"]["name"]
+    text, (shown,) = run(api, "why", name).stdout, data(run(api, "why", name, "-o", "json"))["gates"]
+    assert "ChangeControl ConditionUnmet" in text
+    assert [command in text, "next check" in text, "next" in shown] == [is_advised] * 3
+    assert shown["message"] == unmet["message"]

@@ -227,8 +227,7 @@ def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRe
     has ended, only a gate that denied it has a next step. Nobody is told to raise a change if one of the stack's
     ``changes`` can take its place.
     """
-    has_ended = promotion.status.phase is not None and promotion.status.phase.final
-    if gate.name in waiting_for_cluster(promotion) or (has_ended and gate.outcome is not Outcome.DENIED):
+    if gate.name in waiting_for_cluster(promotion) or _is_outdated(gate, promotion):
         return ""
     if _says_what_to_do(gate.message):
         return ""
@@ -287,12 +286,24 @@ def _how_to_switch(promotion: Promotion) -> str:
     return "request a new promotion under that change"
 
 
+def _is_outdated(gate: GateStatus, promotion: Promotion) -> bool:
+    """Whether the promotion has ended for another reason, so that the gate is no longer evaluated."""
+    has_ended = promotion.status.phase is not None and promotion.status.phase.final
+    return has_ended and gate.outcome is not Outcome.DENIED
+
+
+def _has_command(message: str) -> bool:
+    return "lockflight -n " in message or "kubectl -n " in message
+
+
 def _says_what_to_do(message: str) -> bool:
-    return "lockflight -n " in message or "kubectl -n " in message or _OTHER_GATE in message
+    return _has_command(message) or _OTHER_GATE in message
 
 
 def _next_step_for_programs(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRequest]) -> str:
     """Like ``next_step``, but also where people read it elsewhere: in the message, or at another gate."""
+    if _is_outdated(gate, promotion):
+        return ""
     if _says_what_to_do(gate.message):
         return gate.message
     if gate.name in waiting_for_cluster(promotion):
@@ -527,8 +538,10 @@ def _gate(promotion: Promotion, gate: GateStatus, zone: tzinfo | None, changes: 
     if gate.reason == reasons.NO_MATCHING_CHANGE and (others := _other_open_changes(promotion, changes)):
         # The stored message has the command that raises one.
         message = f"there was no open change, but now there is ({', '.join(others)})"
+    elif closed(gate) and _is_outdated(gate, promotion) and _has_command(message):
+        message = "it was still closed when the promotion ended"
     text = f"{gate.name}{reason}{f': {message}' if message else ''}"
-    if not closed(gate):
+    if not closed(gate) or _is_outdated(gate, promotion):
         return GateView(gate, text)
     return GateView(gate, text, next_step(gate, promotion, changes), when(gate.retry_at, zone) if gate.retry_at else "")
 
