@@ -4,6 +4,7 @@ import pytest
 
 from tests.simulation.history import History, Step, play
 from tests.simulation.judge.model import UAT, Rules
+from tests.simulation.judge.process.facts import SYSTEM_TEST, Settings
 
 
 def step(action, /, **arguments):
@@ -186,6 +187,17 @@ HISTORIES = {
         Rules(tickets=True),
         Step("decide", {"change": "chg-first", "person": "alice", "word": "Rejected"}, within="Deploying"),
         *shipped("1.0.0", "first", components=("app", "web")),
+    ),
+    "a soak ends a few seconds after people have waited for the change window": (
+        Settings(),
+        step("approve_rules"),
+        step("build", release="first"),
+        step("sign_off", release="first", environment=SYSTEM_TEST),
+        step("change", release="first"),
+        *(step(each, release="first", environment=UAT) for each in ("wait_for", "promote", "sign_off")),
+        *(step(each, release="first") for each in ("approve", "wait_for", "promote")),
+        step("edit_rules", what="soak"),
+        step("follow_messages", kind="patch"),
     ),
 }
 

@@ -105,6 +105,9 @@ class ProcessActions(Watchers):
                 await self._do(self._run(lines[0], release))
             elif not await self._do(self.wait_for("last", PRODUCTION if self._has_reached(release, UAT) else UAT)):
                 break
+        if self.model.target(release, PRODUCTION).runs is not release:
+            # The model's times are not exact to the second, so a gate may be about to open.
+            await self._do(self._wait_until(self.stage.now() + checks.TOLERANCE))
         started = [
             each.started_at for each in self.model.target(release, PRODUCTION).started if each.release is release
         ]
