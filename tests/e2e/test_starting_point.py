@@ -32,13 +32,18 @@ spec:
 """
 
 
+def _with_extras(chart):
+    (chart / "values.schema.json").unlink()
+    (chart / "templates/extras.yaml").write_text(EXTRAS)
+
+
 @pytest.mark.parametrize("deployer", ["helm", "helm without server-side apply", "argocd-controller"])
 def test_it_keeps_its_pods_and_returns_with_its_secrets(stack, deployer):
     rules = {"autoPromote": False, "drift": {"mode": "Detect"}}
     stack.install([{"name": "integration", "tier": "Integration", "spec": rules}])
     namespace, name = f"{stack.name}-integration", f"{stack.name}-app"
     for version in ("1.0.0", "1.1.0"):
-        chart, _ = stack.chart(version, edit=lambda folder: (folder / "templates/extras.yaml").write_text(EXTRAS))
+        chart, _ = stack.chart(version, edit=_with_extras)
     arguments = name, str(stack.folder / "app-1.0.0.tgz"), "-n", namespace, "--set", "password=hunter2,url=true"
     if deployer.startswith("helm"):
         stack.helm("install", *arguments, f"--server-side={str(deployer == 'helm').lower()}")

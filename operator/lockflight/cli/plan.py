@@ -117,7 +117,9 @@ def _then(objects: StackObjects, release: Release, path: ReleasePath, at: dateti
 
 def _headline(path: ReleasePath, target: str, role_holders: RoleHolders, zone: ZoneInfo) -> None:
     last_stage, next_stage = path.stages[-1], path.next_stage
-    if last_stage.passed is not None:
+    if last_stage.is_adopted:
+        output.heading(f"{path.release} was adopted in {target}")
+    elif last_stage.passed is not None:
         output.heading(f"{path.release} has already passed {target}")
     elif path.start is None:
         output.heading(f"{path.release} to {target}: no start time can be predicted")
@@ -156,7 +158,7 @@ def _timeline(path: ReleasePath, zone: ZoneInfo) -> None:
         (
             stage.environment,
             stage.tier,
-            "passed" if stage.passed else _phase(stage),
+            "adopted" if stage.is_adopted else "passed" if stage.passed else _phase(stage),
             _when(stage.reached, zone),
             _when(stage.start, zone),
             format_duration(stage.duration.duration) if stage.duration and not stage.passed else "-",
@@ -259,7 +261,7 @@ def _leg_data(stage: PathStage, role_holders: RoleHolders) -> dict[str, Any]:
     return {
         "environment": stage.environment,
         "tier": stage.tier,
-        "passed": stage.passed is not None,
+        "passed": stage.passed is not None and not stage.is_adopted,
         "promotion": stage.promotion.metadata.name if stage.promotion else None,
         "reached": _iso(stage.reached),
         "start": _iso(stage.start),

@@ -116,8 +116,9 @@ def _explain_release(app: App, release: str, root: str, *, everything: bool) -> 
     promotions.sort(key=lambda p: (str(p.metadata.creation_timestamp), str(p.status.finished_at)))
     open_promotions = [p for p in promotions if not (p.status.phase and p.status.phase.final)]
     shown = open_promotions or promotions[-1:]
-    ends, errors = _dead_ends(app, release, root), _internal_errors(app, release, shown)
-    route = get(app, Release, release).status.route
+    stored, errors = get(app, Release, release), _internal_errors(app, release, shown)
+    ends = [end for end in _dead_ends(app, release, root) if stored.spec.adopts in (None, end.environment)]
+    route = stored.status.route
     if app.as_data:
         stops = [{"environment": end.environment, "reason": end.reason, "message": end.message} for end in ends]
         fates = read_fates(app)

@@ -27,6 +27,7 @@ INVARIANTS = {
     19: "recommended commands are accepted",
     20: "deleting changes no verdict and no figure",
     21: "releases that belong together wait for each other",
+    22: "adopting is no way around the environments",
 }
 
 PRODUCTION, UAT = "production", "uat"

@@ -9,9 +9,9 @@ from datetime import datetime
 from tests.simulation.judge.model import PRODUCTION, UAT
 from tests.simulation.judge.process import checks
 from tests.simulation.judge.process.facts import BOARD, PATH, Release
+from tests.simulation.process.adopting import Adopters
 from tests.simulation.process.people import SIGNERS
 from tests.simulation.process.terminal import run_as
-from tests.simulation.process.watching import Watchers
 from tests.workflow.reader import recommended_in
 
 _EXPLAINING = ("why", "plan")
@@ -24,7 +24,7 @@ _FIRST_STEP = {"regular": "", "late": "Replacement", "patch": "Standard", "hotfi
 """By kind of release: the change that says which route it takes."""
 
 
-class ProcessActions(Watchers):
+class ProcessActions(Adopters):
     """Everything that a step can be."""
 
     async def obey(self, release: str, number: int = 0) -> str | None:

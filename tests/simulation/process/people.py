@@ -258,7 +258,9 @@ class Team:
     def _statements(self, release: Release) -> Manifest:
         target = self.model.target(release, PRODUCTION)
         applied = [each for _, each in target.actions if each is not None]
-        is_simple = all(each.is_reversible for each in (release, *applied)) and release not in applied
+        is_simple = (
+            all(each.is_reversible for each in (release, *applied)) and release not in applied and not release.adopts
+        )
         strategy = "HelmRollback" if target.verified else "Manual" if applied else "Uninstall"
         plan = {"strategy": strategy if is_simple else "Manual", "steps": ["ask"]}
         return {"risk": {"assessment": "small"}, "impact": {"security": "none"}, "rollbackPlan": plan}

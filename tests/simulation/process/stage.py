@@ -125,7 +125,9 @@ class _Witness(Onlooker):
     def version_in(self, values: Mapping[str, Any]) -> str:
         """The name of the release. Environments add values of their own."""
         own = {key: value for key, value in values.items() if key != "replicaCount"}
-        return next(each.name for each in self.model.releases.values() if each.values == own)
+        adopted = {each.release for each in self.model.promotions.values() if each.is_adoption and each.verified_at}
+        deployable = (each for each in self.model.releases.values() if not each.adopts or each in adopted)
+        return next(each.name for each in deployable if each.values == own)
 
     def tested(self, address: str, helm_release: str) -> None:
         """Only the tests that CI reports are judged."""

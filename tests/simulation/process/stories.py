@@ -96,6 +96,14 @@ def group_history_of(seed: int) -> History:
     return History(settings, tuple(author.scattered(steps, author.pick(0, 0, 1, 3))))
 
 
+def adoption_history_of(seed: int) -> History:
+    """The application already runs. It is adopted, a release follows, and somebody tries to adopt once more."""
+    author = _Author(seed)
+    steps = [step("approve_rules"), *(step("deploy_by_hand", environment=each) for each in PATH)]
+    steps += [*author.adoption(), *author.pick(*_PLOTS)(author), *author.false_adoption()]
+    return History(settings_of(seed), tuple(author.scattered(steps, author.pick(0, 0, 1, 3))))
+
+
 def settings_of(seed: int) -> Settings:
     pick = random.Random(f"settings {seed}").choice  # noqa: S311 - it has to be repeatable
     applications = pick((("payments",), ("payments", "ledger")))
@@ -221,6 +229,28 @@ class _Author:
             step("wait_for", release=release, environment=UAT),
             *self.to_production(release, sign_off, *paperwork[1 + is_early :]),
             *self.aftermath(release),
+        ]
+
+    def adoption(self) -> Steps:
+        steps = []
+        for environment in PATH[:-1]:
+            release = self.label()
+            steps += [step(each, release=release, environment=environment) for each in ("describe", "promote")]
+        steps += self.false_adoption() if self.chance(0.6) else []
+        release = self.label()
+        steps += [step("describe", release=release), self.change(release)]
+        return [*steps, *self.to_production(release, step("approve", release=release)), *self.aftermath(release)]
+
+    def false_adoption(self) -> Steps:
+        """What does not run, what runs in UAT, or what ran until the approval. Later, also what Lockflight deployed."""
+        release = self.label()
+        claim, meanwhile = self.pick(({"is_true": False}, []), ({"environment": UAT}, []), ({}, ["deploy_by_hand"]))
+        return [
+            step("describe", release=release, **claim),
+            step("change", release=release, kind=self.pick("", "", "Emergency", "Standard")),
+            step("approve", release=release),
+            *map(step, meanwhile),
+            *(step(each, release=release) for each in ("promote", "wait_for", "abort", "cancel")),
         ]
 
     def two_applications(self) -> Steps:

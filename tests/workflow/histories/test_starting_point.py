@@ -104,9 +104,12 @@ async def test_reports_say_adopted_and_never_tested(adopted):
         f"why {ADOPTED}": "is adopted as the starting point",
         f"report release {ADOPTED}": "no: adopted",
         "report environment production": "| Deployments started | 0 |",
-        "audit population 2027-Q1": "1 adoption",
+        f"plan {ADOPTED} --env production": "was adopted in production",
+        "audit population --from 2027-01-01 --to 2027-01-16": "1 adoption",
+        "audit custody 2027-Q1": "adopted as it ran",
     }.items():
         assert words in await adopted.run("audra", line)
+    assert "rejects it" not in await adopted.run("jo", f"why {ADOPTED}")
     await adopted.delete("Promotion", f"{ADOPTED}-production")
     assert json.loads(await adopted.run("audra", "report cadence -o json"))["total"]["deployments"] == 0
 

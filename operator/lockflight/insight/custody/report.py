@@ -87,6 +87,9 @@ def custody_of(
     for change in recorded_changes(records, scope.begin, scope.end, scope.tier):
         if change.kind is RecordedKind.BY_HAND:
             exceptions.append(CustodyException(Kind.UNAUTHORIZED, change, f"{change.what}, by {', '.join(change.by)}"))
+        elif change.kind is RecordedKind.ADOPTION and not change.went_wrong:
+            text = f"{change.what} was adopted as it ran, so its commits and builds are not known"
+            exceptions.append(CustodyException(Kind.NOT_CHECKED, change, text))
     exceptions.sort(key=lambda each: (list(Kind).index(each.kind), each.change.at))
     return Custody(scope, deployments, signed_off, tuple(exceptions))
 

@@ -153,6 +153,11 @@ class PathStage:
     blocked: NamedVerdict | None = None
     forecast: StartForecast | None = None
 
+    @property
+    def is_adopted(self) -> bool:
+        """Whether the release is there as the starting point, without having passed it."""
+        return self.passed is not None and not self.passed.signed
+
 
 @dataclass(frozen=True, slots=True)
 class ReleasePath:

@@ -94,7 +94,7 @@ class Reading:
         if change.schedule:
             return change.schedule[1]
         release = change.release
-        if change.type != "Normal" or "hotfix" in change.spec:
+        if change.type != "Normal" or "hotfix" in change.spec or release.adopts:
             return word.at + VALID_FOR
         with_train = self.facts.calendar.train(word.train).until
         runs = word.runs

@@ -105,6 +105,8 @@ def acts(
     target, what = facts.targets[application, environment], release.name if release else "nothing"
     is_started = promotion is not None and promotion.started
     facts.expect(7, "an action", is_started, f"{environment} gets {what} without a promotion that has started")
+    if is_started:
+        facts.expect(22, "an action", not promotion.is_adoption, f"the adoption {promotion.name} applies {what}")
     if is_started and release is not None and release is not promotion.release:
         facts.expect(4, "a back-out", release in target.verified, f"{what} was never verified in {environment}")
     target.actions.append((now, release))
@@ -113,6 +115,11 @@ def acts(
 def verified(facts: Facts, promotion: Promotion, now: datetime) -> None:
     """The operator says so."""
     if promotion.verified_at is not None:
+        return
+    if promotion.is_adoption:
+        target = facts.target(promotion.release, promotion.environment)
+        promotion.verified_at, target.runs = now, promotion.release
+        target.actions.append((now, promotion.release))
         return
     promotion.verified_at, runs = now, facts.target(promotion.release, promotion.environment).runs
     facts.expect(5, "what runs", runs is promotion.release, f"{promotion.name} is verified, and something else runs")
@@ -194,7 +201,7 @@ def check_shown(facts: Facts, environment: str, shown: Mapping[str, str]) -> Non
 def check_figures(facts: Facts, deployments: int, failed: int) -> None:
     """Of production, from the beginning. An end that may count either way widens the range."""
     started = [each for each in facts.promotions.values() if each.started and each.environment == PRODUCTION]
-    own = [each for each in started if not each.is_rollback and each.phase in FINAL]
+    own = [each for each in started if not each.is_rollback and not each.is_adoption and each.phase in FINAL]
     undone = {each.change for each in started if each.is_rollback and each.phase == "Succeeded"}
     least = sum(each.phase in ("Failed", "RolledBack") or each.change in undone for each in own)
     most = sum(

@@ -75,7 +75,12 @@ class Release:
 
     @property
     def authors(self) -> set[str]:
-        return {*self.spec["source"]["authors"]}
+        return {*self.spec.get("source", {}).get("authors", ())}
+
+    @property
+    def adopts(self) -> str:
+        """The environment in which it is said to run already."""
+        return self.spec.get("adopts", "")
 
 
 @dataclass(eq=False)
@@ -153,6 +158,10 @@ class Promotion:
         return self.spec.get("action") == "Rollback"
 
     @property
+    def is_adoption(self) -> bool:
+        return bool(self.release.adopts) and not self.is_rollback
+
+    @property
     def is_open(self) -> bool:
         return self.phase not in FINAL and not self.is_deleted
 
@@ -166,6 +175,8 @@ class Target:
     """Whether the last action has failed."""
     actions: list[tuple[datetime, Release | None]] = field(default_factory=list)
     started: list[Promotion] = field(default_factory=list)
+    by_hand: Json | None = None
+    """The values that plain Helm has deployed, before Lockflight came."""
 
     @property
     def verified(self) -> list[Release]:

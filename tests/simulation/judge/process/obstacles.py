@@ -122,6 +122,8 @@ class Case:
         yield from self._queue()
         if self.promotion.is_rollback:
             yield from self._way_back()
+        elif self.promotion.is_adoption:
+            yield from self._adoption()
         else:
             for check in (self._upstream, self._source, self._evidence, self._version, self._requirements):
                 yield from check()
@@ -156,6 +158,8 @@ class Case:
         facts, release = self.facts, self.release
         if self.promotion.spec.get("abort") or self.target.is_broken:
             yield "it is aborted, or Helm has failed there"
+        if self.target.by_hand and not self.target.actions and not self.promotion.is_adoption:
+            yield "plain Helm has deployed there, and that is not adopted"
         if release.was_deleted or (release.base and facts.releases[release.base].was_deleted):
             yield "it or its base was deleted"
         if self.is_production and "changeRequestRef" not in self.promotion.spec and len(self._open_changes) > 1:
@@ -203,6 +207,16 @@ class Case:
         return self.facts.calendar.not_missed(release.train, self.now)
 
     # The release
+
+    def _adoption(self) -> Iterator[Obstacle]:
+        if self.release.adopts != self.environment:
+            yield Obstacle(22, "adopted elsewhere", f"it describes {self.release.adopts}")
+        if self.target.actions:
+            yield Obstacle(22, "a second starting point", "Lockflight has deployed or adopted there")
+        elif self.target.by_hand != self.release.values:
+            yield Obstacle(22, "not what runs", "something else runs there")
+        if self.change is not None and (self.change.type != "Normal" or "replaces" in self.change.spec):
+            yield Obstacle(22, "no normal change", f"{self.change.name} is no ordinary normal change")
 
     def _upstream(self) -> Iterator[Obstacle]:
         earlier = PATH[: PATH.index(self.environment)]
@@ -379,7 +393,7 @@ class Case:
         routes, calendar = self.routes, self.facts.calendar
         is_free = routes.keys() - {"Replacement"} or self.promotion.is_rollback or self.is_emergency
         has_run = self.runs_already and (not self.is_strict or self._has_passed_here())
-        if is_free or has_run:
+        if is_free or has_run or self.promotion.is_adoption:
             return
         earliest = self.now - timedelta(minutes=-1 if self.is_strict else 1)
         number = calendar.not_missed(self.release.train, earliest)
@@ -474,6 +488,8 @@ class Case:
         }.get(plan.get("strategy"), bool(plan.get("steps")))
         if self.promotion.is_rollback or (production.runs is self.release and self.release in verified):
             is_possible = bool(plan.get("steps")) or not self.is_strict
+        if self.promotion.is_adoption:
+            is_possible = plan.get("strategy") == "Manual" and bool(plan.get("steps"))
         if not is_possible:
             yield Obstacle(11, "a plan without a way back", f"{change.name} has no rollback plan that is possible")
 
@@ -488,7 +504,8 @@ class Case:
         needs_lead_time = change.type == "Normal" and not self.routes.keys() & {"Hotfix", "Replacement"}
         if needs_lead_time and not reading.has_come(calendar.end_of_lead_time(change.created)[self.is_strict]):
             yield Obstacle(3, "lead time", "its lead time is not over")
-        if not self.promotion.is_rollback and (self.is_strict or not self.runs_already):
+        needs_soak = not self.promotion.is_rollback and not self.promotion.is_adoption
+        if needs_soak and (self.is_strict or not self.runs_already):
             end = self.end_of_soak()
             if end is None or not reading.has_come(end):
                 yield Obstacle(3, "soak", "it has not soaked in UAT")
