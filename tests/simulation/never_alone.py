@@ -21,10 +21,10 @@ NEVER_ALONE = {
         Ticket="NoMatchingChange",
         any_gate="PlanMissing",
     ),
-    "Another gate closes with it in production: Order, Rules, or ChangeControl.": _of(
-        Binding="SecretsNotRead",
+    "Another gate closes with it in production: Binding, Order, Rules, or ChangeControl.": _of(
+        Binding="AdoptedElsewhere SecretsNotRead",
         ChangeWindow="ScheduleEnded",
-        Order="UpstreamMissing",
+        Order="AdoptedElsewhere UpstreamMissing",
         Rules="EnvironmentInvalid",
     ),
     (
@@ -78,6 +78,9 @@ NEVER_ALONE = {
         AccessLadder="AccessAboveUpstream OperationsMayRelease ProgramNotDeclared",
     ),
     "Only production has a watch period, and nothing comes after it.": _of(Order="UnhealthyUpstream"),
+    "No history copies a withheld value, or deploys until the adopted revision is gone.": _of(
+        Binding="SecretWithheld StartingPointLost"
+    ),
     "No application leaves, and no target moves.": _of(Binding="NoLongerManaged TargetMoved"),
     "No action makes this mistake.": _of(
         Binding="ClaimedByOtherApplication ClusterNotListed NotCanonical ReleaseTampered",
@@ -94,7 +97,7 @@ NEVER_ALONE = {
         Concurrency="Measuring MetricsUnavailable Overtaken QueuedBehindPromotion Unhealthy",
         Drift="DriftChanged",
         Evidence="HistoryDiverged ReviewsNotRead",
-        Order="NeverVerifiedInEnvironment UpstreamSignOffRejected",
+        Order="AlreadyManaged NeverVerifiedInEnvironment UpstreamSignOffRejected",
         Provenance="ProvenanceMissing SignaturesUnreadable",
         Requires="BreaksDependent CompanionFailed CompanionGoesFirst CompanionsWithoutOrder "
         "RequirementChanging RequirementNotMet RequirementNotVerified",

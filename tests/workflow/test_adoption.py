@@ -1,10 +1,14 @@
 """An adoption with crashes, several clusters, and Argo CD. histories/test_starting_point.py has its gates."""
 
+from base64 import b64encode
 from contextlib import suppress
 
 import pytest
 
 from lockflight.api.auditrecord import AuditAction
+from lockflight.api.release import WITHHELD
+from lockflight.policy.plans.adoption import difference_from_record
+from lockflight.policy.plans.approved_objects import ApprovedObjects
 from lockflight.workflow.live.compare import compare_targets
 from tests.workflow.faults import Killed, Strike
 from tests.workflow.test_deployers import ARGO_CD, ToolWorld
@@ -124,3 +128,66 @@ async def test_argo_cd_deploys_the_next_release_and_helm_returns_from_it():
     await world.settle()
 
     assert (await world.phase("back"), world.tools.pinned_in(TARGET)) == ("Succeeded", False)
+
+
+@pytest.mark.parametrize("is_pruned", [False, True])
+async def test_a_new_draft_finishes_what_a_deleted_one_began(fake, is_pruned):
+    first = await interrupted(fake)
+    fake.helm.upgrade_by_hand(TARGET, "db")
+    await fake.restart()
+    await fake.delete("Release", "adopted-1.0.0")
+    if is_pruned:
+        await fake.delete("Promotion", first)
+    await fake.settle()
+
+    second = await adoption(fake, names=("db", "web"), version="1.0.1")
+    await fake.settle()
+
+    assert await fake.phase(second) == "Succeeded"
+
+
+async def _in_two_clusters(world):
+    await regions(world, INTEGRATION)
+    for cluster in ("eu", "us"):
+        await world.install_by_hand(f"{cluster}/payments-production", "payments-app", {})
+    promotion = await adoption(world, "production")
+    await world.advance(seconds=10)
+    return promotion
+
+
+async def test_two_clusters_are_adopted_once_even_after_an_abort(fake):
+    first = await _in_two_clusters(fake)
+    await fake.edit("Promotion", first, abort=True)
+    await fake.advance(minutes=1)
+    assert "is adopted in eu, but not in us" in await fake.succeeded_message(first)
+
+    await fake.promote("adopted-1.0.0", "production", name="again")
+    await fake.advance(minutes=5)
+    await fake.advance(hours=2)
+    twin = await adoption(fake, "production", version="9.0.0")
+    await fake.advance(minutes=5)
+
+    assert [await fake.phase(each) for each in ("again", twin)] == ["Succeeded", "Rejected"]
+
+
+def _header(user, password):
+    return f"Basic {b64encode(f'{user}:{password}'.encode()).decode()}"
+
+
+@pytest.mark.parametrize(
+    ("planned", "running", "is_equal"),
+    [
+        (f"[db]\npassword={WITHHELD}\ntls=on", "[db]\npassword=hunter2\ntls=on", True),
+        (f"[db]\npassword={WITHHELD}\ntls=on", "[db]\npassword=hunter2\ntls=off", False),
+        *((_header(user, WITHHELD), _header(user, "hunter2"), True) for user in ("a", "ab", "abc")),
+    ],
+)
+def test_only_the_withheld_part_of_a_text_may_differ(planned, running, is_equal):
+    rendered, recorded = (
+        [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app"}, "data": {"file": text}}]
+        for text in (planned, running)
+    )
+
+    difference = difference_from_record([ApprovedObjects(rendered, rendered)], recorded, TARGET, 1)
+
+    assert (difference is None) == is_equal

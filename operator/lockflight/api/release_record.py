@@ -21,6 +21,7 @@ class RecordedPromotion(Schema):
     clusters: tuple[str, ...]
     """Where it has started. The hub's name is empty."""
     is_rollback: bool = False
+    is_adoption: bool | None = None
     reversible: bool | None = None
     """None if its records are from an earlier version, or from after the backup that was restored."""
     verified_at: Time | None = None

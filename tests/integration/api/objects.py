@@ -159,7 +159,13 @@ def full(kind: str) -> list[Json]:
             more = put(more, path("spec.source.committedAt"), "2026-12-01T09:00:00Z")
             more = put(more, path("spec.source.runUrl"), "https://ci.example/runs/7")
             more = put(more, path("spec.source.startedBy"), "sam")
-            return [*found, more, put(found[0], path("spec.components.0.manifests.environments"), ["production"])]
+            adopted = next(each.obj for each in examples() if each.page == "docs/starting-point.md")
+            return [
+                *found,
+                more,
+                copy.deepcopy(adopted),
+                put(found[0], path("spec.components.0.manifests.environments"), ["production"]),
+            ]
         case "Notifier":
             secret = {"secretRef": {"name": "channel"}}
             channels = {

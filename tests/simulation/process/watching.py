@@ -52,7 +52,14 @@ class Watchers(Rulers):
         deps = self.stage.world.process.deps
         await RecordComparer(deps, deps.audit).round()
         verified = await run_as(self.stage, "audrey", "audit verify")
-        self.model.expect(7, "audit verify", verified.exit_code == 0, f"nobody has tampered, but: {verified.output}")
+        # What plain Helm has deployed is a finding until it is adopted.
+        has_unadopted = any(
+            target.by_hand and not any(each.is_adoption and each.verified_at for each in target.started)
+            for target in self.model.targets.values()
+        )
+        self.model.expect(
+            7, "audit verify", verified.exit_code == 0 or has_unadopted, f"nobody has tampered, but: {verified.output}"
+        )
 
     async def _figures(self) -> Manifest:
         return json.loads((await run_as(self.stage, "audrey", "report cadence --trains 40 -o json")).stdout)

@@ -3,7 +3,7 @@
 import ast
 import inspect
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from types import ModuleType
 
 import pytest
@@ -12,11 +12,12 @@ from lockflight.api import reasons
 from lockflight.api.promotion import Outcome
 from lockflight.policy import upstream
 from lockflight.policy.changes import emergency, standard, strategies
-from lockflight.policy.environments import clusters, revisions, waves
+from lockflight.policy.environments import clusters, revisions, starting_point, waves
 from lockflight.policy.gates import GATES, reviews, scans, together
-from lockflight.policy.plans import add_ons, plan
+from lockflight.policy.plans import add_ons, adoption, plan
 from lockflight.policy.provenance import judgment
 from lockflight.policy.source import claims
+from lockflight.workflow.gather.adoption import read_adopted
 from tests.documents import ROOT
 
 PAGES = ROOT / "docs" / "gates"
@@ -32,17 +33,26 @@ COMMON = {
     reasons.CANNOT_EVALUATE: Outcome.WAITING,
 }
 ALSO = {
-    reasons.ORDER: (upstream,),
+    reasons.ORDER: (upstream, adoption.adopted_elsewhere, starting_point.refuse_adoption),
     reasons.REQUIRES: (together,),
     reasons.SOURCE: (claims,),
     reasons.EVIDENCE: (reviews, scans),
-    reasons.BINDING: (plan, add_ons, revisions, clusters, waves),
+    reasons.BINDING: (
+        plan,
+        add_ons,
+        revisions,
+        clusters,
+        waves,
+        adoption,
+        read_adopted,
+        starting_point.lost_starting_point,
+    ),
     reasons.PROVENANCE: (judgment,),
     reasons.CHANGE_CONTROL: (emergency,),
     reasons.ROLLBACK_PLAN: (strategies,),
     reasons.STANDARD_PATTERN: (standard,),
 }
-"""Modules in which reasons of a gate are found besides its own."""
+"""Modules and functions in which reasons of a gate are found besides its own."""
 
 
 def page(gate: str) -> set[tuple[str, str]]:
@@ -50,9 +60,9 @@ def page(gate: str) -> set[tuple[str, str]]:
     return set(ROW.findall((PAGES / f"{gate.lower()}.md").read_text(encoding="utf-8")))
 
 
-def said(module: ModuleType) -> Iterator[tuple[str, str]]:
+def said(code: ModuleType | Callable[..., object]) -> Iterator[tuple[str, str]]:
     """(reason, outcome) as the code says: constants given to passed(), waiting() and denied(), and final problems."""
-    for call in ast.walk(ast.parse(inspect.getsource(module))):
+    for call in ast.walk(ast.parse(inspect.getsource(code))):
         if not isinstance(call, ast.Call) or not isinstance(call.func, ast.Name):
             continue
         outcome = SAYS.get(call.func.id)

@@ -8,6 +8,7 @@ from lockflight.api.release import WITHHELD
 from lockflight.policy.terms.plan import HelmStatus
 from lockflight.workflow.audit.helm_comparison import RecordComparer
 from lockflight.workflow.live.compare import compare_targets
+from tests.fakes.helm import rendering
 from tests.fakes.tools import merged
 from tests.workflow.bank import BOARD
 from tests.workflow.company import Company
@@ -275,3 +276,88 @@ async def test_it_can_leave_again_and_gets_no_second_starting_point_under_anothe
     await adopted.approve_rules()
     await adopted.create("Release", "shop", (await adopted.raw("Release", ADOPTED))["spec"] | {"application": "shop"})
     assert (await closed(adopted, await adopted.promote("shop", "production")))["Binding"] == "NoLongerManaged"
+
+
+def _with_password_in_the_pod(job):
+    rendered = rendering(job)
+    if "password" in job.values:
+        container = rendered.objects[0]["spec"]["template"]["spec"]["containers"][0]
+        container["env"] = [{"name": "DB", "value": job.values["password"]}]
+    return rendered
+
+
+def _kinds_with_the_password(company):
+    return {each["kind"] for each in company.cluster.all_raw() if "hunter2" in json.dumps(each)}
+
+
+async def _approve_the_next_release(company):
+    release = await company.tested("1.5.0")
+    await company.until("2027-01-20")
+    await company.accept(release, "business")
+    return await company.approved("next", release, "HelmRollback")
+
+
+async def test_the_difference_to_the_next_release_shows_no_withheld_secret(company, monkeypatch):
+    monkeypatch.setattr(company.helm, "_render", _with_password_in_the_pod)
+    await company.restart()
+    await approved(company)
+    await company.until("2027-01-15")
+    await _approve_the_next_release(company)
+
+    shown = await company.run("jo", "diff next")
+
+    assert "DB" in shown
+    assert "hunter2" not in shown
+    assert _kinds_with_the_password(company) == set()
+
+
+async def test_a_failed_rollback_quotes_no_withheld_secret(adopted):
+    await _approve_the_next_release(adopted)
+    await adopted.until("2027-01-26")
+    adopted.helm.fail("payments-app", 'Invalid value: "hunter2"')
+
+    await adopted.run("jo", "rollback payments --env production --yes", exit_code=None)
+
+    assert _kinds_with_the_password(adopted) == set()
+    assert "may quote values from Secrets" in json.dumps(list(adopted.cluster.all_raw()))
+
+
+async def test_a_twin_cannot_adopt_a_change_by_hand(company):
+    await runs(company, "uat", password="hunter2")
+    first = await company.promote(await draft(company, "uat", password=WITHHELD), "uat")
+    assert await phase(company, first) == "Succeeded"
+    await company.advance(hours=1)
+    await company.delete("Promotion", first)
+    company.helm.upgrade_by_hand(company.target("uat"), "payments-app", password="by-hand")
+
+    twin = await company.promote(await draft(company, "uat", "9.0.0", password=WITHHELD), "uat")
+
+    assert (await closed(company, twin)).get("Order") == "AlreadyManaged"
+
+
+async def test_it_is_no_base_for_a_config_release(adopted):
+    component = {"name": "app", "releaseName": "payments-app", "chart": adopted.chart(), "values": VALUES}
+    await adopted.release(
+        "1.4.0+cfg.1",
+        name="cfg",
+        application="payments",
+        type="Config",
+        basedOn={"name": ADOPTED},
+        components=[component],
+    )
+
+    assert (await closed(adopted, "cfg-integration")).get("Artifacts") == "ContentDiffersFromBase"
+
+
+async def test_a_failed_revert_quotes_no_withheld_secret(adopted):
+    _edited(adopted)
+    await adopted.advance(minutes=10)
+    await compare_targets(adopted.process.deps)
+    adopted.helm.fail("payments-app", 'Invalid value: "hunter2"')
+
+    await adopted.run("jo", "drift revert --env production --yes")
+    await adopted.advance(minutes=10)
+    await compare_targets(adopted.process.deps)
+
+    assert adopted.helm.calls
+    assert _kinds_with_the_password(adopted) == set()

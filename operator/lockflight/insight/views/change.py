@@ -408,8 +408,9 @@ def environment_title(row: EnvironmentDiff, change: ChangeRequest) -> str:
 
 
 def runs_there(row: EnvironmentDiff, change: ChangeRequest) -> str:
-    """What the change replaces; empty for an activity and for a bulk change."""
-    if change.spec.activity is not None or change.spec.releases is not None:
+    """What the change replaces; empty for an activity, a bulk change, and an adoption."""
+    is_adoption = any(plan.adoption for plan in change.status.plans)
+    if change.spec.activity is not None or change.spec.releases is not None or is_adoption:
         return ""
     if row.by_cluster:
         versions = {cluster: target.version if target else "nothing" for cluster, target in row.by_cluster.items()}

@@ -70,7 +70,7 @@ class ReleaseRecords:
             if promotion.sequence > sequence:
                 self._update(promotion.promotion_uid, left_changes=True)
             if promotion.verified_in > sequence:
-                self._update(promotion.promotion_uid, verified_at=None, verified_in=0)
+                self._update(promotion.promotion_uid, verified_at=None, verified_in=0, is_adoption=None)
         for (application, event_id), recorded_in in self._recorded_in.items():
             if recorded_in > sequence:
                 events = self._events[application]
@@ -114,6 +114,7 @@ class ReleaseRecords:
                 sequence=spec.sequence,
                 clusters=(cluster,),
                 is_rollback=facts["action"] == Action.ROLLBACK,
+                is_adoption=facts.get("adoption"),
                 reversible=facts.get("reversible"),
             )
             self._add_promotion(promotion)

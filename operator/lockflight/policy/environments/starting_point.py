@@ -1,18 +1,22 @@
 """Where a release may become the starting point, and when a target can return to it. See docs/starting-point.md."""
 
+from collections.abc import Iterable, Mapping
+
 from lockflight.api import reasons
-from lockflight.api.promotion import Action
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.environments.revisions import rollback_targets
 from lockflight.policy.environments.running import TargetHistory, has_left_changes
+from lockflight.policy.environments.waves import is_in_all_clusters
+from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import create_release_command
-from lockflight.policy.terms.plan import PlanProblem, short_digest
+from lockflight.policy.terms.plan import PlanProblem, Revision, short_digest
 
 
-def refuse_adoption(history: TargetHistory, release: Release) -> PlanProblem | None:
+def refuse_adoption(history: TargetHistory, release: Release, promotion: Promotion) -> PlanProblem | None:
     """Why the target cannot get a starting point. Otherwise, a change by hand could be adopted past all tests."""
-    if release.awaits_adoption and not _was_managed(history):
+    if release.awaits_adoption and not _was_managed(history, promotion.metadata.uid):
         return None
     application = release.spec.application
     message = (
@@ -23,19 +27,32 @@ def refuse_adoption(history: TargetHistory, release: Release) -> PlanProblem | N
     return PlanProblem(reasons.ALREADY_MANAGED, message, final=True)
 
 
-def _was_managed(history: TargetHistory) -> bool:
-    """Whether any source knows of a promotion there. An adoption that was stopped halfway can be repeated."""
-    releases = history.releases.values()
-    unfinished = {short_digest(each.status.digest or "") for each in releases if each.awaits_adoption}
-    digests = [
-        *(each.release_digest for each in history.revisions if each.promotion_uid),
-        *(short_digest(each.status.release_digest or "") for each in history.promotions if has_left_changes(each)),
-        *(short_digest(each.release_digest) for each in history.recorded if each.left_changes),
-        *(short_digest(passage.digest) for each in releases for passage in history.passages(each)),
-    ]
-    # A release's status follows a moment after its adoption.
-    has_just_succeeded = any(each.status.verified_at and not each.status.waves for each in history.promotions)
-    return has_just_succeeded or not unfinished.issuperset(digests)
+def _was_managed(history: TargetHistory, own_uid: str) -> bool:
+    """Whether any source knows of another promotion there. An adoption that was stopped halfway can be repeated."""
+    unfinished = {
+        own_uid,
+        *(each.metadata.uid for each in history.promotions if _is_unfinished_adoption(each)),
+        *(each.promotion_uid for each in history.recorded if each.is_adoption and each.verified_at is None),
+    }
+    known = {
+        *(each.promotion_uid for each in history.revisions if each.promotion_uid),
+        *(each.metadata.uid for each in history.promotions if has_left_changes(each)),
+        *(each.promotion_uid for each in history.recorded if each.left_changes),
+        *(passage.promotion_uid for each in history.releases.values() for passage in history.passages(each)),
+    }
+    return bool(known - unfinished)
+
+
+def _is_unfinished_adoption(promotion: Promotion) -> bool:
+    status = promotion.status
+    is_done_everywhere = is_in_all_clusters(status) if status.waves else status.verified_at is not None
+    return bool(status.adoption) and not is_done_everywhere
+
+
+def has_withheld_secrets(revisions: Iterable[Revision], releases: Mapping[str, Release]) -> bool:
+    """Whether one of the revisions was adopted with secrets. No plan knows those, so they cannot be masked."""
+    digests = {short_digest(each.status.digest or "") for each in releases.values() if withholds_secrets(each)}
+    return any(each.release_digest in digests for each in revisions)
 
 
 def lost_starting_point(s: Snapshot) -> PlanProblem | None:

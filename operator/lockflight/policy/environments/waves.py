@@ -509,6 +509,11 @@ def describe_waves(promotion: Promotion, waves: Collection[WaveStatus]) -> str:
     application = promotion.status.application or "APPLICATION"
     command = f"lockflight -n {promotion.metadata.namespace}"
     left = ", ".join(f"{wave.cluster} ({_WORDS[wave.state]})" for wave in waves if wave.cluster not in done)
+    if promotion.status.adoption:
+        return (
+            f"{release} is adopted in {', '.join(done)}, but not in {left}: to continue there, run {command} promote "
+            f"{release} --env {environment}"
+        )
     return (
         f"{release} runs in {', '.join(done)}, but not in {left}: to continue there, run {command} promote {release} "
         f"--env {environment}; to go back everywhere, run {command} rollback {application} --env {environment}"

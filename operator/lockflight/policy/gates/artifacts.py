@@ -13,6 +13,7 @@ from lockflight.api.release import ReleaseType
 from lockflight.policy.environments.revisions import revision_is_verified
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.settings import image_registries
+from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.plans.images import BY_DIGEST, digest_of, is_copy_of, parse_image, tag_of, without_tag
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import Plan, PlanProblem, short_digest
@@ -26,7 +27,7 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     """See docs/gates/artifacts.md."""
     plan, entry = inputs.snapshot.plan, inputs.effective.spec.entry
     if inputs.rollback and _is_in_helm_history(inputs):
-        return not_applicable("rolls back to a revision that was verified here")
+        return not_applicable(f"rolls back to a revision that was {verified_or_adopted(inputs.release)} here")
     if isinstance(plan, PlanProblem):
         return waiting(reasons.PLAN_MISSING, f"it is not known what would be applied: {plan.message}")
     if plan is None:
@@ -147,6 +148,12 @@ def _config_release_problem(inputs: GateInput, plan: Plan) -> Verdict | None:
             reasons.BASE_MISSING,
             f"spec.basedOn: release {spec.based_on.name} of {spec.application} does not exist in "
             f"{inputs.snapshot.stack}: create it, or base another Config release on one that exists",
+        )
+    if base.spec.adopts is not None:
+        return denied(
+            reasons.CONTENT_DIFFERS_FROM_BASE,
+            f"{base.metadata.name} was adopted without tests or pinned images, so nothing shows that only values "
+            "change: create a new version instead",
         )
     if without_config(base.spec.version) != without_config(spec.version):
         return denied(

@@ -14,7 +14,7 @@ from lockflight.policy.environments.starting_point import refuse_adoption
 from lockflight.policy.environments.urgency import is_emergency
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.gates.way_ahead import next_step_upstream
-from lockflight.policy.plans.adoption import adopted_elsewhere
+from lockflight.policy.plans.adoption import adopted_elsewhere, verified_or_adopted
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.plan import short_digest
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
@@ -33,14 +33,15 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
         )
     if inputs.rollback:
         if any(TargetHistory.of(inputs.snapshot).verified_passages(inputs.release)):
-            return passed(f"{name} was verified in {environment} before")
+            return passed(f"{name} was {verified_or_adopted(inputs.release)} in {environment} before")
         return denied(reasons.NEVER_VERIFIED_IN_ENVIRONMENT, _never_verified(inputs))
     return _check_adoption(inputs) if inputs.release.spec.adopts else _check_upstream(inputs, now)
 
 
 def _check_adoption(inputs: GateInput) -> Verdict:
     release, environment = inputs.release, inputs.effective.name
-    refusal = adopted_elsewhere(release, environment) or refuse_adoption(TargetHistory.of(inputs.snapshot), release)
+    history = TargetHistory.of(inputs.snapshot)
+    refusal = adopted_elsewhere(release, environment) or refuse_adoption(history, release, inputs.snapshot.promotion)
     if refusal is not None:
         return denied(refusal.reason, refusal.message)
     message = f"{release.metadata.name} has passed no environment, and is only adopted as it runs in {environment}"

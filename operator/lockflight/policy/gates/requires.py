@@ -9,6 +9,7 @@ from lockflight.api.routes import RouteKind
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.changes.two_lines import displaced_release, right_to_displace
 from lockflight.policy.environments.related_applications import required_version
+from lockflight.policy.plans.adoption import verified_or_adopted
 from lockflight.policy.snapshot import GateInput, RelatedApplication, needs_release_and_environment
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, not_applicable, passed, waiting
 from lockflight.policy.terms.versions import in_version_range
@@ -78,7 +79,7 @@ def _mismatches(inputs: GateInput) -> Iterator[str]:
 def _describe_met_requirements(inputs: GateInput) -> str:
     release = inputs.release
     met = [
-        f"{neighbor.release.metadata.name} runs here and is verified"
+        f"{neighbor.release.metadata.name} runs here and is {verified_or_adopted(neighbor.release)}"
         for neighbor in inputs.snapshot.related_applications.values()
         if neighbor.release is not None and required_version(release, neighbor.application) is not None
     ]

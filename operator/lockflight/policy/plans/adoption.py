@@ -1,7 +1,10 @@
 """Compares the chart of an adopted release with what already runs. See docs/starting-point.md."""
 
+import glob
+from base64 import b64encode
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from lockflight.api import reasons
@@ -13,6 +16,8 @@ from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.plan import PlanProblem
 
+_WITHHELD_IN_BASE64: Final = tuple(b64encode(WITHHELD[start : start + 24].encode()).decode() for start in range(3))
+"""Base64 encodes three bytes at a time, so a longer text with the placeholder contains one of these."""
 _FLUX_LABELS: Final = "helm.toolkit.fluxcd.io/"
 """Flux adds these to what a chart renders."""
 
@@ -31,13 +36,27 @@ def adopted_elsewhere(release: Release, environment: str) -> PlanProblem | None:
 
 def withheld_secret(release: Release, component: str, values: Mapping[str, Any]) -> PlanProblem | None:
     """Why values that were copied from an adopted release cannot be deployed: their password would be a known one."""
-    if release.spec.adopts is not None or not any(WITHHELD in str(each) for each in scalars(values)):
+    if release.spec.adopts is not None or not _has_placeholder(values):
         return None
     message = (
         f"the values of component {component} contain {WITHHELD}, which stands for a secret of an adopted release: "
         "set the real value in a Secret that spec.valuesFrom of the environment names, or create a version without it"
     )
     return PlanProblem(reasons.SECRET_WITHHELD, message)
+
+
+def withholds_secrets(release: Release) -> bool:
+    """Whether it is an adopted release whose Helm revisions have secrets that it lacks."""
+    return release.spec.adopts is not None and _has_placeholder(release.spec.dump())
+
+
+def _has_placeholder(values: Mapping[str, Any]) -> bool:
+    return any(WITHHELD in str(each) for each in scalars(values))
+
+
+def verified_or_adopted(release: Release) -> str:
+    """The word for a release that has arrived in an environment. An adopted one was never tested."""
+    return "adopted" if release.spec.adopts else "verified"
 
 
 def nothing_changes(release: Release) -> PlanDifference:
@@ -83,8 +102,9 @@ def _filled(planned: Any, again: Any, actual: Any, key: str = "") -> Any:
         return [_filled(*items) for items in zip(planned, again, actual, strict=True)]
     if not isinstance(planned, str) or not isinstance(actual, str) or key == "image":
         return planned
-    is_unknown = WITHHELD in planned or planned != again or key.startswith("checksum/")
-    return actual if is_unknown else planned
+    is_unknown = planned != again or key.startswith("checksum/") or any(each in planned for each in _WITHHELD_IN_BASE64)
+    differs_only_in_secrets = WITHHELD in planned and fnmatchcase(actual, glob.escape(planned).replace(WITHHELD, "*"))
+    return actual if is_unknown or differs_only_in_secrets else planned
 
 
 def _without_flux_labels(obj: Manifest) -> Manifest:

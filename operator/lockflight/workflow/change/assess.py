@@ -13,7 +13,7 @@ from lockflight.api.change_records import Activity
 from lockflight.api.changerequest import MAX_ALL_CHANGES, ChangePlan, ChangeRequest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
-from lockflight.api.release import Release
+from lockflight.api.release import WITHHELD, Release
 from lockflight.api.removals import UNINSTALL, Removal, RemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.policy.changes import risk as policy
@@ -31,6 +31,7 @@ from lockflight.policy.changes.standard import PatternTarget
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.environments.handovers import predecessors
 from lockflight.policy.environments.running import TargetHistory, only_on_record
+from lockflight.policy.environments.starting_point import has_withheld_secrets
 from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.environments.waves import (
     RecordedDeployment,
@@ -541,7 +542,8 @@ async def _changed_fields(deps: Deps, assessment: Assessment) -> Sequence[WholeC
     planned, namespace = assessment.planned, assessment.plan.namespace
     deployed = {r.helm_release: r for r in running_revisions(assessment.revisions)}
     public = frozenset(chain(_public_values(planned), _values_of_releases(deps, assessment.release)))
-    running = await asyncio.gather(*(_read_running(deps, namespace, r, public) for r in deployed.values()))
+    releases = deps.store.siblings(assessment.release.metadata.namespace, assessment.application)
+    running = await asyncio.gather(*(_read_running(deps, namespace, r, public, releases) for r in deployed.values()))
     rendered = await asyncio.gather(
         *(_render(deps, assessment, c, upgrade=c.helm_release in deployed) for c in assessment.plan.components)
     )
@@ -611,15 +613,18 @@ async def _render(
     return first, await render(deps, job) if component.unstable else first
 
 
-async def _read_running(deps: Deps, namespace: str, revision: Revision, public: frozenset[str]) -> _RunningHelmRelease:
+async def _read_running(
+    deps: Deps, namespace: str, revision: Revision, public: frozenset[str], releases: Mapping[str, Release]
+) -> _RunningHelmRelease:
     recorded = await deps.revision_cache.recorded(deps.helm, namespace, revision)
     if recorded is None:
         msg = f"revision {revision.revision} of {revision.helm_release} in {namespace} is not readable"
         raise PortError(msg)
-    secrets = (
-        () if _used_no_secrets(deps, revision) else tuple(t for t in _strings_in(recorded.values) if t not in public)
-    )
-    return _RunningHelmRelease(recorded.objects, secrets)
+    secrets = tuple(text for text in _strings_in(recorded.values) if text not in public)
+    if has_withheld_secrets([revision], releases):
+        # After a takeover, only its objects have the real secrets. With any secret, unknown lines are masked.
+        return _RunningHelmRelease(recorded.objects, (*secrets, WITHHELD))
+    return _RunningHelmRelease(recorded.objects, () if _used_no_secrets(deps, revision) else secrets)
 
 
 def _used_no_secrets(deps: Deps, revision: Revision) -> bool:

@@ -18,6 +18,7 @@ from lockflight.api.release import Release
 from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.environments.outage import outage_of
 from lockflight.policy.environments.running import TargetHistory
+from lockflight.policy.environments.starting_point import has_withheld_secrets
 from lockflight.policy.live.facts import PodProblem
 from lockflight.policy.live.start_problems import STARTING, describe_causes, last_word
 from lockflight.policy.records import applied_entry, prepared_entry
@@ -35,7 +36,7 @@ from lockflight.workflow.gather.gatherer import Gathered
 from lockflight.workflow.gather.live_objects import read_revisions, recorded_revisions
 from lockflight.workflow.helm.failure_log import ContainerLog, read_failure_log
 from lockflight.workflow.helm.pin import Component
-from lockflight.workflow.helm.start_problems import Awaited, may_have_secrets, read_start_problems
+from lockflight.workflow.helm.start_problems import Awaited, may_have_secrets, read_start_problems, safe_summary
 from lockflight.workflow.plans.rendering import redact
 from lockflight.workflow.runtime.caches import Planned
 from lockflight.workflow.runtime.deps import Deps, RunningPromotion
@@ -242,11 +243,17 @@ class Run:
         self.deps.metrics.observe("helm_action_duration_seconds", seconds, action=action, result=result.outcome.value)
         return replace(result, message=self.helm_message(result))
 
+    @property
+    def may_quote_secrets(self) -> bool:
+        """Whether messages of Helm or about pods may contain secret values."""
+        releases = self.deps.store.siblings(self.promotion.metadata.namespace, self.application)
+        return may_have_secrets(self.effective) or has_withheld_secrets(self.revisions, releases)
+
     def helm_message(self, result: HelmResult) -> str:
         """Helm's message; only its summary if the values may be secret, because charts can encode them in any way."""
-        if succeeded(result) or not may_have_secrets(self.effective):
+        if succeeded(result) or not self.may_quote_secrets:
             return self.shown(result.message)
-        message = result.summary or "Helm failed, or the API server refused the change"
+        message = safe_summary(result)
         return f"{self.shown(message)} (Helm's full message may quote values from Secrets and is not shown)"
 
     def shown(self, message: str) -> str:
@@ -390,7 +397,7 @@ async def with_causes(run: Run, awaited: Awaited, action: Awaitable[HelmResult],
 
 
 def _causes(run: Run, problems: Sequence[PodProblem]) -> str:
-    return run.shown(describe_causes(problems, brief=may_have_secrets(run.effective)))
+    return run.shown(describe_causes(problems, brief=run.may_quote_secrets))
 
 
 def report_pod_problems(run: Run, workloads: Collection[Ref]) -> AbstractAsyncContextManager[None]:

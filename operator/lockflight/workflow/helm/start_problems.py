@@ -92,13 +92,23 @@ def may_have_secrets(effective: EffectiveEnvironment | None) -> bool:
     return effective is None or any(ref.kind == "Secret" for ref in effective.spec.values_from)
 
 
+def safe_summary(result: HelmResult) -> str:
+    """Why an action failed, in words that quote no values."""
+    return result.summary or "Helm failed, or the API server refused the change"
+
+
 async def message_with_causes(
-    deps: Deps, awaited: Awaited, result: HelmResult, effective: EffectiveEnvironment | None
+    deps: Deps,
+    awaited: Awaited,
+    result: HelmResult,
+    effective: EffectiveEnvironment | None,
+    *,
+    has_secrets: bool = False,
 ) -> str:
     """The message of a failed action that no promotion has watched, with why its pods do not start."""
     problems: Sequence[PodProblem] = ()
     with suppress(PortError):
         problems = await read_start_problems(deps, awaited) if result.revision else ()
-    brief = may_have_secrets(effective)
-    message = result.summary if brief and result.summary else result.message
+    brief = has_secrets or may_have_secrets(effective)
+    message = safe_summary(result) if brief else result.message
     return "; ".join(filter(None, (message, describe_causes(problems, brief=brief))))

@@ -21,6 +21,7 @@ from lockflight.policy.environments.revisions import (
     revision_for_charts,
 )
 from lockflight.policy.environments.settings import drift_interval, drift_mode
+from lockflight.policy.environments.starting_point import has_withheld_secrets
 from lockflight.policy.environments.targets import with_newest_revisions
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import Drift, describe_differences
@@ -306,7 +307,10 @@ async def _roll_back_drifted(  # noqa: PLR0913
         result = await deploy(deps, component, effective, action)
         if not succeeded(result):
             awaited = Awaited(target.namespace, name, "rollback")
-            problems.append(f"{name}: {await message_with_causes(deps, awaited, result, effective)}")
+            releases = deps.store.siblings(environment.metadata.namespace, target.application)
+            has_secrets = has_withheld_secrets(revisions, releases)
+            message = await message_with_causes(deps, awaited, result, effective, has_secrets=has_secrets)
+            problems.append(f"{name}: {message}")
     return problems
 
 

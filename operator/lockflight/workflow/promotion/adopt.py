@@ -48,7 +48,7 @@ async def _why_it_stops(run: PlannedRun, *, resumed: bool) -> Failure | None:
     if run.running.aborted.is_set():
         return Failure(run.running.abort_message, aborted=True)
     # Gate Order has asked this, except in tier Local.
-    if (refusal := refuse_adoption(run.target_history, run.release)) is not None:
+    if (refusal := refuse_adoption(run.target_history, run.release, run.promotion)) is not None:
         return Failure(refusal.message)
     revoked = await permission_revoked(run.deps, run.promotion) if resumed else None
     return stopped_before("the adoption", revoked) if revoked is not None else None

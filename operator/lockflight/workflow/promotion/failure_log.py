@@ -7,18 +7,19 @@ from lockflight.api.address import namespace_in
 from lockflight.api.common import Tier
 from lockflight.api.failure_log import FAILURE_LOGS, FailureLog
 from lockflight.api.promotion import Action
+from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.terms.plan import Ref
 from lockflight.ports.errors import PortError
 from lockflight.ports.kubernetes import ReadsLogs
 from lockflight.workflow.helm.failure_log import ContainerLog, read_failure_log
 from lockflight.workflow.helm.run import PlannedRun, Run, apply_options
-from lockflight.workflow.helm.start_problems import Awaited, may_have_secrets, read_start_problems
+from lockflight.workflow.helm.start_problems import Awaited, read_start_problems
 from lockflight.workflow.promotion.verify import log_tail
 
 
 async def keep_failure_log(run: Run) -> None:
     """Put the log into the new status, or say there where it is. No error of this holds up the rollback."""
-    knows_secret_values = isinstance(run, PlannedRun) or not may_have_secrets(run.effective)
+    knows_secret_values = not (withholds_secrets(run.release) if isinstance(run, PlannedRun) else run.may_quote_secrets)
     if not knows_secret_values or not isinstance(run.deps.target, ReadsLogs):
         return
     found = await _read(run) or run.log_of_job

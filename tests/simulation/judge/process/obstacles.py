@@ -274,6 +274,8 @@ class Case:
 
     def _version(self) -> Iterator[Obstacle]:
         release, runs = self.release, self.target.runs
+        if release.spec.get("type") == "Config" and self.facts.releases[release.spec["basedOn"]["name"]].adopts:
+            yield Obstacle(22, "adopted base", "it changes the values of a release that was never tested")
         applied = [each for _, each in self.target.actions if each is not None]
         failed = [each for each in applied if not each.is_reversible and self.is_production]
         higher = [each for each in (runs, *failed) if each is not None and each.order > release.order]
