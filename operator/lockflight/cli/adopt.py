@@ -66,8 +66,8 @@ class HelmRelease:
 @click.option(
     "--only", metavar="NAME", multiple=True, help="Adopt only this service or Helm release; repeat, in order."
 )
-@click.option("--secret", metavar="PATH", multiple=True, help="Also withhold this value, such as 'smtp.*'; repeat.")
-@click.option("--public", metavar="PATH", multiple=True, help="Do not withhold this value; repeat.")
+@click.option("--secret", metavar="KEY", multiple=True, help="Also withhold this value, such as 'smtp.*'; repeat.")
+@click.option("--public", metavar="KEY", multiple=True, help="Do not withhold this value; repeat.")
 @click.option("--allow-add-ons", is_flag=True, help="Let the environments allow the charts' cluster-scoped objects.")
 @click.option(
     "--from",

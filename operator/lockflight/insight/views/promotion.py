@@ -535,9 +535,10 @@ def waiting_for_cluster(promotion: Promotion) -> list[str]:
 def _gate(promotion: Promotion, gate: GateStatus, zone: tzinfo | None, changes: Sequence[ChangeRequest]) -> GateView:
     reason = "" if gate.reason == gate.outcome.value else f" {gate.reason}"
     message = gate.message
-    if gate.reason == reasons.NO_MATCHING_CHANGE and (others := _other_open_changes(promotion, changes)):
-        # The stored message has the command that raises one.
-        message = f"there was no open change, but now there is ({', '.join(others)})"
+    if gate.reason == reasons.NO_MATCHING_CHANGE:
+        # The stored message has the command that raises one, which is right for as long as there is none.
+        if others := _other_open_changes(promotion, changes):
+            message = f"there was no open change, but now there is ({', '.join(others)})"
     elif closed(gate) and _is_outdated(gate, promotion) and _has_command(message):
         message = "it was still closed when the promotion ended"
     text = f"{gate.name}{reason}{f': {message}' if message else ''}"
