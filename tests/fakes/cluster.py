@@ -10,8 +10,10 @@ from typing import Any, cast
 
 from pydantic import ValidationError
 
+from lockflight.admission.authors import STAMPED
+from lockflight.admission.manifest import OPERATOR
 from lockflight.api.auditrecord import AuditRecord
-from lockflight.api.common import API_VERSION, CANARY
+from lockflight.api.common import API_VERSION, CANARY, CREATOR_ANNOTATION
 from lockflight.api.deployer import TOOL_NAMESPACE_ANNOTATION
 from lockflight.api.kinds import BY_NAME, AnyObject
 from lockflight.policy.access.guard import TargetNamespace, guard_settings
@@ -166,8 +168,10 @@ class FakeCluster:
         self._check_request("create", kind, namespace, name)
         if (kind, namespace, name) in self._objects:
             return None
-        # The API server drops the status of a new object.
+        # The API server drops the status of a new object, and stamps its creator.
         raw.pop("status", None)
+        if BY_NAME[kind].plural in STAMPED:
+            raw["metadata"].setdefault("annotations", {}).setdefault(CREATOR_ANNOTATION, OPERATOR)
         return self.put(raw)
 
     async def remove(self, kind: str, namespace: str, name: str, uid: str) -> None:

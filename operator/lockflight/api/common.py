@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
+from fnmatch import fnmatchcase
 from functools import cached_property, lru_cache
 from typing import Annotated, Any, Final, Literal, NamedTuple, Self
 
@@ -402,6 +403,14 @@ class Meta(Copied):
     def creator(self) -> str | None:
         """The authenticated user who created the object, as stamped by the API server; None without a stamp."""
         return self.annotations.get(CREATOR_ANNOTATION)
+
+    @property
+    def may_be_by_operator(self) -> bool:
+        """Whether the creator looks like the operator, which has no stamp where nothing stamps. Grant nothing on it."""
+        if self.creator is None:
+            return True
+        is_account_of_stack = self.creator.startswith(f"system:serviceaccount:{self.namespace}:")
+        return fnmatchcase(self.creator, "system:serviceaccount:*:lockflight") and not is_account_of_stack
 
     @property
     def creator_groups(self) -> tuple[str, ...]:

@@ -116,7 +116,8 @@ class _Place:
                 continue
             while (successor := successor_of(release, self.releases.values())) is not None:
                 release = successor
-            if not self._has_failed(release):
+            # An adopted release is under no test, and a rollback to it would count against the fix.
+            if release.spec.adopts is None and not self._has_failed(release):
                 yield release
 
     def _passage(self, release: Release) -> Passage | None:

@@ -12,6 +12,7 @@ from tests.fakes.helm import rendering
 from tests.fakes.tools import merged
 from tests.workflow.bank import BOARD
 from tests.workflow.company import Company
+from tests.workflow.fixes import bring_back
 
 VALUES = {"image": "registry.example/app:1.4"}
 ADOPTED = "payments-1.4.0-adopted-production"
@@ -361,3 +362,29 @@ async def test_a_failed_revert_quotes_no_withheld_secret(adopted):
 
     assert adopted.helm.calls
     assert _kinds_with_the_password(adopted) == set()
+
+
+async def test_a_withheld_secret_stays_hidden_after_its_release_was_deleted(company, monkeypatch):
+    monkeypatch.setattr(company.helm, "_render", _with_password_in_the_pod)
+    await company.restart()
+    await approved(company)
+    await company.until("2027-01-15")
+    await company.delete("Release", ADOPTED)
+
+    await _approve_the_next_release(company)
+
+    assert "DB" in await company.run("jo", "diff next")
+    assert _kinds_with_the_password(company) == set()
+
+
+async def test_a_hotfix_displaces_one_and_nobody_is_told_to_bring_it_back(adopted):
+    await runs(adopted, "system-test")
+    await adopted.promote(await draft(adopted, "system-test", "1.5.0"), "system-test")
+    fix = await adopted.build("payments", "1.4.1", type="Hotfix", basedOn={"name": ADOPTED})
+    await adopted.run("jo", f"change new --release {fix} --env production --hotfix PAY-1 {STATEMENTS}")
+    await adopted.run("carl", f"approve {fix}-production --role cab")
+    await adopted.run("jo", f"promote {fix} --env system-test")
+    await adopted.sign_off(f"{fix}-system-test", "quinn", "qa")
+
+    assert await phase(adopted, f"{fix}-system-test") == "Succeeded"
+    assert await bring_back(adopted) == {}

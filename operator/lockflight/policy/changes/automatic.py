@@ -72,7 +72,7 @@ def _retry(
     release: Release, environment: str, effective: EffectiveEnvironment, of_release: Sequence[Promotion]
 ) -> AutomaticPromotion | None:
     """The next retry if all promotions of the release so far were automatic and failed, and another one is allowed."""
-    ended = [p.status.finished_at for p in of_release if p.status.phase in _FAILED and p.metadata.creator is None]
+    ended = [p.status.finished_at for p in of_release if p.status.phase in _FAILED and p.metadata.may_be_by_operator]
     times = [ended_at for ended_at in ended if ended_at is not None]
     if not of_release or len(times) < len(of_release) or len(of_release) > (effective.spec.auto_retries or 0):
         return None

@@ -59,7 +59,7 @@ def protected_test(s: Snapshot, route: Route, now: datetime) -> Promotion | None
     """
     if s.release is None or route.kind is not RouteKind.TRAIN or not _deploys_for_test(s):
         return None
-    is_automatic = s.promotion.metadata.creator is None
+    is_automatic = s.promotion.metadata.may_be_by_operator
     for peer in TargetPromotions.of(s.other_promotions).open:
         other = s.releases_by_name.get(peer.spec.release_ref.name)
         if other is None or peer.status.phase not in _UNDER_TEST or peer.spec.abort:

@@ -1,7 +1,5 @@
 """Applications that were removed and kept running, for another deployer or for another name."""
 
-from fnmatch import fnmatchcase
-
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Phase
 from lockflight.api.release import Release
@@ -49,8 +47,7 @@ def was_handed_over(s: Snapshot) -> bool:
 
 
 def is_automatic(s: Snapshot) -> bool:
-    """Whether the operator has created the promotion. Only where stamps are in force does it name its account."""
+    """Whether the operator has created the promotion."""
     meta = s.promotion.metadata
-    is_by_operator = meta.creator is None or fnmatchcase(meta.creator, "system:serviceaccount:*:lockflight")
     # One that is only imagined, for a change or a forecast, has no creator either.
-    return is_by_operator and bool(meta.resource_version and s.effective and s.effective.spec.auto_promote)
+    return meta.may_be_by_operator and bool(meta.resource_version and s.effective and s.effective.spec.auto_promote)

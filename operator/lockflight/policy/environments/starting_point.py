@@ -1,6 +1,6 @@
 """Where a release may become the starting point, and when a target can return to it. See docs/starting-point.md."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 
 from lockflight.api import reasons
 from lockflight.api.promotion import Action, Promotion
@@ -11,6 +11,7 @@ from lockflight.policy.environments.waves import is_in_all_clusters
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import create_release_command
+from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import PlanProblem, Revision, short_digest
 
 
@@ -49,10 +50,12 @@ def _is_unfinished_adoption(promotion: Promotion) -> bool:
     return bool(status.adoption) and not is_done_everywhere
 
 
-def has_withheld_secrets(revisions: Iterable[Revision], releases: Mapping[str, Release]) -> bool:
-    """Whether one of the revisions was adopted with secrets. No plan knows those, so they cannot be masked."""
-    digests = {short_digest(each.status.digest or "") for each in releases.values() if withholds_secrets(each)}
-    return any(each.release_digest in digests for each in revisions)
+def has_withheld_secrets(revisions: Sequence[Revision], releases: Mapping[str, Release]) -> bool:
+    """Whether one of the revisions may have been adopted with secrets. No plan knows those, so none can mask them."""
+    withholds = {short_digest(each.status.digest or ""): withholds_secrets(each) for each in releases.values()}
+    running = (each.release_digest for each in running_revisions(revisions) if each.release_digest)
+    runs_deleted_release = any(digest not in withholds for digest in running)
+    return runs_deleted_release or any(withholds.get(each.release_digest) for each in revisions)
 
 
 def lost_starting_point(s: Snapshot) -> PlanProblem | None:
