@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 import click
 
 from lockflight.cli.commands import CliError, ForbiddenError, GlobalOption, NotFoundError
+from lockflight.cli.notes import note
 
 if TYPE_CHECKING:
     from lockflight.cli.client import Api
@@ -130,8 +131,6 @@ class App:
 
     def note(self, text: str) -> None:
         """Print a note to standard error."""
-        from lockflight.cli.output import note
-
         note(text)
 
     def command(self, rest: str) -> str:

@@ -234,8 +234,7 @@ def completion(shell: str) -> None:
 
     For bash: source <(lockflight completion bash)
     """
-    from lockflight.cli.main import cli
-
+    cli = click.get_current_context().find_root().command
     script = get_completion_class(shell)
     if script is None:
         msg = f"no completion for {shell}"

@@ -12,6 +12,7 @@ from typing import Any
 import click
 
 from lockflight.cli.app import App, running_command
+from lockflight.cli.notes import note as note
 from lockflight.insight.views.wording import Fact
 from lockflight.insight.views.wording import age as age
 from lockflight.insight.views.wording import at as at
@@ -136,11 +137,6 @@ def facts(rows: Iterable[Fact]) -> None:
         line(f"{each.label}: {each.text}{f' {each.url}' if each.url else ''}", 2)
         for text in each.more:
             line(text, 4)
-
-
-def note(text: str) -> None:
-    """Print a note to standard error."""
-    click.echo(one_line(text), err=True)
 
 
 def table(headers: Sequence[str], rows: Sequence[Sequence[str]], *, whole_words: bool = False) -> Table:
