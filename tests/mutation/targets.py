@@ -20,6 +20,8 @@ MODULES = (
     "changes/route.py",
     "changes/standard.py",
     "promotion/decision.py",
+    "terms/baselines.py",
+    "terms/debts.py",
 )
 """Patterns below ``policy/``: the gates, the counting of approvals, and the modules that these decide by."""
 

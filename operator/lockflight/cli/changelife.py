@@ -38,8 +38,9 @@ from lockflight.operations.decisions import Assessment, Decider, change_of
 from lockflight.operations.matters import REVIEW
 from lockflight.operations.reading import zone_of_stack
 from lockflight.policy.changes.automatic import promotion_name
-from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance, open_debts
+from lockflight.policy.changes.emergency import SETTLED_BY_REVIEW, acceptance
 from lockflight.policy.changes.story import story_of
+from lockflight.policy.terms.debts import open_debts
 
 
 @click.command(cls=Command)

@@ -49,8 +49,8 @@ from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, SIGN_OF
 from lockflight.operations.reading import readable_objects, readable_release, zone_of_stack
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.changes.route_status import route_lines
-from lockflight.policy.environments.effective import declared_upstream
 from lockflight.policy.environments.health_text import health_of_promotion
+from lockflight.policy.environments.upstream import declared_upstream
 
 F = TypeVar("F", bound=Callable[..., Any])
 Decision = Choice

@@ -23,7 +23,7 @@ from lockflight.operations.promotions import check_existing_promotion as check_e
 from lockflight.operations.promotions import ensure_promotion as ensure_promotion
 from lockflight.operations.promotions import free_name as free_name
 from lockflight.operations.promotions import requires_change as requires_change
-from lockflight.policy.environments.targets import promoted_application
+from lockflight.policy.terms.progress import promoted_application
 
 _STARTED = (Phase.DEPLOYING, Phase.VERIFYING)
 

@@ -30,9 +30,9 @@ from lockflight.cli.stack_deployers import (
 from lockflight.cli.stack_rights import rights
 from lockflight.cli.stack_values import LabelType, read_stack, starter
 from lockflight.insight.needs.rules import MissingRules, Rule, Want, missing_rules, name_of
-from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.environments.effective import merge_baseline
-from lockflight.policy.plans.difference import join_names
+from lockflight.policy.terms.baselines import baseline_for_tier
+from lockflight.policy.terms.status_text import join_names
 
 __all__ = ["MissingRules", "Rule", "Want", "init", "missing_rules", "name_of", "rights", "stack", "starter"]
 

@@ -20,11 +20,11 @@ from lockflight.cli.objects import get, list_all
 from lockflight.cli.options import complete_environments, environment_option, release_argument, root_option
 from lockflight.insight.values import Difference, ExplainedValue, Side, compare_environments, explain_values
 from lockflight.operations.reading import objects_in_root
-from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.plans.values import ValuesSourceError as SourceError
 from lockflight.policy.plans.values import parse_values as parse
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.digests import canonical_digest
 
 _LARGEST = 262_144

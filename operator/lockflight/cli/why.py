@@ -23,10 +23,10 @@ from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
 from lockflight.operations.reading import read_displaced, read_fates, readable_objects, readable_release, zone_of_stack
-from lockflight.policy.changes.emergency import describe_debt, open_debts
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.health_text import health_lines
+from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.internal_errors import internal_error_of
 
 if TYPE_CHECKING:

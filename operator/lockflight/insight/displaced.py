@@ -5,7 +5,7 @@ The answer is for an application and not for one fix, because a second fix may h
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from lockflight.api.analysis import AnalysisState
 from lockflight.api.common import Tier, parse_duration
@@ -16,8 +16,12 @@ from lockflight.insight.views.board import ordered
 from lockflight.policy.changes.route_status import successor_of
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.environments.soak_time import soaked_time
-from lockflight.policy.environments.targets import execution_order
-from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.environments.upstream import upstream_environments
+from lockflight.policy.terms.baselines import (
+    baseline_for_tier,
+    merge_soak,
+)
+from lockflight.policy.terms.progress import execution_order
 from lockflight.policy.terms.versions import version_order
 
 _AWAITED = {Phase.AWAITING_VERIFICATION: "verification", Phase.AWAITING_SIGN_OFF: "sign-off"}
@@ -60,11 +64,11 @@ def has_displaced(releases: Sequence[Release]) -> bool:
 def find_displaced(
     releases: Sequence[Release],
     environments: Sequence[Environment],
-    rules: Sequence[EffectiveEnvironment],
+    baselines: Sequence[Environment],
     promotions: Sequence[Promotion],
     now: datetime,
 ) -> Iterator[Displaced]:
-    """For the ``releases`` of one application, upstream first. ``rules`` are those of the stack's ``environments``."""
+    """For the ``releases`` of one application, upstream first. ``environments`` are all of the stack."""
     by_name = {each.metadata.name: each for each in releases}
     own = [each for each in promotions if each.spec.release_ref.name in by_name]
     fates = Fates((*environments, *releases, *own))
@@ -73,9 +77,15 @@ def find_displaced(
         if environment.spec.tier is Tier.PRODUCTION or environment.spec.retired:
             continue
         there = [each for each in own if each.spec.environment_ref.name == name]
-        following = [each for each in rules if name in each.promotes_from and not each.spec.retired]
-        if (displaced := _Place(environment, by_name, there, following, fates, now).displaced()) is not None:
+        following = (each for each in environments if name in upstream_environments(each, environments))
+        soaks = {each.metadata.name: _required_soak(each, baselines) for each in following if not each.spec.retired}
+        if (displaced := _Place(environment, by_name, there, soaks, fates, now).displaced()) is not None:
             yield displaced
+
+
+def _required_soak(environment: Environment, baselines: Sequence[Environment]) -> timedelta:
+    baseline = baseline_for_tier(baselines, environment.spec.tier)
+    return parse_duration(merge_soak(environment.spec, baseline.spec if baseline else None))
 
 
 def _is_higher(release: Release, other: Release) -> bool:
@@ -89,7 +99,8 @@ class _Place:
     environment: Environment
     releases: Mapping[str, Release]
     promotions: Sequence[Promotion]
-    following: Sequence[EffectiveEnvironment]
+    soaks: Mapping[str, timedelta]
+    """What each of the following environments requires."""
     fates: Fates
     now: datetime
 
@@ -164,5 +175,4 @@ class _Place:
             return False
         reached = {each.name for each in release.status.environments if each.verified_at}
         soaked = soaked_time(passage, self.now)
-        ahead = (each for each in self.following if each.name not in reached)
-        return any(soaked < parse_duration(each.spec.soak or "0s") for each in ahead)
+        return any(soaked < required for name, required in self.soaks.items() if name not in reached)

@@ -25,8 +25,8 @@ from lockflight.operations.objects import (
     wait_for,
 )
 from lockflight.operations.session import Session
-from lockflight.policy.analysis.watch import failed_watch, is_watched
-from lockflight.policy.environments.targets import promoted_application
+from lockflight.policy.analysis.watch import is_watched
+from lockflight.policy.terms.progress import failed_watch, promoted_application
 
 _STATUS_FOLLOWS: Final = timedelta(minutes=1)
 """Time after which the environment's status reflects a promotion."""

@@ -22,7 +22,6 @@ from lockflight.policy.approvals.required import (
     authors_of_covered,
     barred_from_approving,
     barred_from_reviewing,
-    baseline_for_tier,
     editors_of,
     same_person,
 )
@@ -38,6 +37,7 @@ from lockflight.policy.changes.lifecycle import actual_outcome as actual_outcome
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.rights import APPROVE
 

@@ -13,10 +13,14 @@ from lockflight.insight.displaced import Displaced, find_displaced, has_displace
 from lockflight.operations.errors import CliError, ForbiddenError, NotFoundError
 from lockflight.operations.objects import T, get, list_all
 from lockflight.operations.session import Session
-from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
-from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fates
+from lockflight.policy.terms.baselines import (
+    baseline_for_tier,
+    calendar_namespaces,
+    merge_calendar,
+    names_calendar,
+)
 
 
 def zone_of_stack(app: Session, root: str | None = None, stack: str | None = None) -> ZoneInfo | None:
@@ -38,9 +42,10 @@ def zone_of_stack(app: Session, root: str | None = None, stack: str | None = Non
     environments, baselines = read(Environment, stack), read(Environment, root)
     followed: list[ReleaseCalendar] = []
     for environment in sorted(environments, key=lambda each: -each.spec.tier.rank):
-        effective = merge_baseline(environment, baseline_for_tier(baselines, environment.spec.tier), environments)
-        if ref := effective.spec.calendar_ref:
-            places = ((namespace, ref.name) for namespace in effective.calendar_namespaces(stack, root))
+        baseline = baseline_for_tier(baselines, environment.spec.tier)
+        if ref := merge_calendar(environment.spec, baseline.spec if baseline else None):
+            namespaces = calendar_namespaces(stack, root, only_root=names_calendar(baseline))
+            places = ((namespace, ref.name) for namespace in namespaces)
             followed += [calendars[place] for place in places if place in calendars][:1]
     return zone_of_calendars(followed) if followed else None
 
@@ -98,5 +103,4 @@ def read_displaced(app: Session, application: str) -> list[Displaced]:
     if not has_displaced(releases):
         return []
     environments, baselines = list_all(app, Environment, app.namespace), objects_in_root(app, Environment, app.root)
-    rules = [merge_baseline(each, baseline_for_tier(baselines, each.spec.tier), environments) for each in environments]
-    return list(find_displaced(releases, environments, rules, list_all(app, Promotion, app.namespace), app.now()))
+    return list(find_displaced(releases, environments, baselines, list_all(app, Promotion, app.namespace), app.now()))

@@ -32,10 +32,10 @@ from lockflight.policy.changes.bulk import qualified_name
 from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.environments.places import copies_of
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import ApplicationReleases, TargetPromotions
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.policy.terms.versions import version_order
 
 

@@ -16,9 +16,8 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release, ReleaseType
-from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.environments.fates import Fates, State
-from lockflight.policy.environments.waves import clusters_with_release
+from lockflight.policy.terms.progress import clusters_with_release, failed_watch
 
 WINDOWS: Final = {"30d": timedelta(days=30), "90d": timedelta(days=90)}
 """For how long back the figures are computed."""

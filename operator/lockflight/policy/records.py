@@ -21,7 +21,6 @@ from lockflight.api.promotion import Action, Attestation, Phase, Promotion, Veri
 from lockflight.api.reasons import APPROVED, HELD, READY, SUCCEEDED
 from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval, TicketRecord, TicketStage
-from lockflight.policy.analysis.measuring import describe_analysis
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.artifacts.listing import artifacts_of_start
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
@@ -29,16 +28,15 @@ from lockflight.policy.audit.deliveries import course_facts, origin_facts
 from lockflight.policy.changes.authorization import counted_approvals
 from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.bulk import change_name_in_stack
-from lockflight.policy.changes.emergency import open_debts
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.custody.facts import custody_facts
 from lockflight.policy.environments.revisions import with_restored_images
-from lockflight.policy.environments.running import has_left_changes
-from lockflight.policy.environments.targets import execution_order
-from lockflight.policy.environments.waves import clusters_with_release
 from lockflight.policy.scans.judgment import relied_on, started_at
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.source.judgment import recorded_reviews
+from lockflight.policy.terms.debts import open_debts
+from lockflight.policy.terms.progress import clusters_with_release, execution_order, has_left_changes
+from lockflight.policy.terms.status_text import describe_analysis
 
 _DECISIONS: Final = {
     ("approvals", "Approved"): AuditAction.APPROVED,

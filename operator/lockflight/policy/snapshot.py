@@ -27,6 +27,7 @@ from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.access.ladder import Ladder
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.live.manifest_comparison import Drift
+from lockflight.policy.terms.baselines import calendar_namespaces
 from lockflight.policy.terms.companions import Companions
 from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Footprint, Plan, PlanProblem, Ref, Revision, short_digest, version_label
@@ -150,7 +151,7 @@ class EffectiveEnvironment:
 
     def calendar_namespaces(self, stack: str, root: str) -> tuple[str, ...]:
         """The namespaces in which its calendar may be, in search order."""
-        return (root,) if self.calendar_in_root else tuple(dict.fromkeys((stack, root)))
+        return calendar_namespaces(stack, root, only_root=self.calendar_in_root)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

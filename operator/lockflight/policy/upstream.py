@@ -12,16 +12,16 @@ from lockflight.api.environment import Environment, EnvironmentSpec, Require
 from lockflight.api.evidence import EvidenceWord
 from lockflight.api.promotion import Action, Phase, Promotion, SignOff
 from lockflight.api.release import Passage, Release
-from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.decisions import sign_offs
 from lockflight.policy.approvals.evidence import evidence_failed_by, required_evidence
 from lockflight.policy.approvals.required import is_among, is_certainly
 from lockflight.policy.changes.route import route_of
 from lockflight.policy.environments.related_applications import merge_neighbors
 from lockflight.policy.environments.soak_time import with_soak
-from lockflight.policy.environments.targets import execution_order, running_periods
+from lockflight.policy.environments.targets import running_periods
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.terms.persons import BUILT_IN, Persons
+from lockflight.policy.terms.progress import execution_order, failed_watch
 from lockflight.policy.terms.rights import AssumedRights
 from lockflight.policy.terms.verdicts import Verdict, denied, passed, waiting
 

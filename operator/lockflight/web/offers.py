@@ -195,11 +195,12 @@ class StackOffers:
         releases, environments = list(self._releases[application].values()), list(self._environments.values())
         if environment not in self._promotes_to or not has_displaced(releases):
             return []
-        rules, promotions = map(self._objects.rules_of, environments), self._objects.all(Promotion, (self._stack,))
+        baselines = [rules.baseline for rules in map(self._objects.rules_of, environments) if rules.baseline]
+        promotions = self._objects.all(Promotion, (self._stack,))
         link = self._visit.link("bring-back", self._stack, application)
         return [
             Offer(f"Bring back {each.release.spec.version}", link, "primary", environment)
-            for each in find_displaced(releases, environments, list(rules), list(promotions), self._visit.now)
+            for each in find_displaced(releases, environments, baselines, list(promotions), self._visit.now)
             if each.environment == environment and each.is_due
         ]
 

@@ -13,10 +13,10 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.roles import required_roles
 from lockflight.insight.views.board import Stack, stacks
-from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fates
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.persons import Persons
 from lockflight.web.objects import WATCHED, Objects, T
 from lockflight.web.person import Rights

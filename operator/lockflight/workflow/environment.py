@@ -39,11 +39,12 @@ from lockflight.policy.access.ladder import HIGHEST_LEVEL, is_cluster_component,
 from lockflight.policy.access.rbac import Holding, RbacSubject, holdings
 from lockflight.policy.approvals.required import required_rule_approvals
 from lockflight.policy.environments.configuration import pending_condition
-from lockflight.policy.environments.effective import baseline_problems, upstream_environments
+from lockflight.policy.environments.effective import baseline_problems
 from lockflight.policy.environments.health_text import TROUBLE
 from lockflight.policy.environments.places import left_behind_condition
 from lockflight.policy.environments.settings import environment_dependents, hold_in_force
 from lockflight.policy.environments.stage import entry_requirements, exit_requirements
+from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.environments.waves import removed_targets
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.upstream import may_have_withdrawn_results, withdrawn_results

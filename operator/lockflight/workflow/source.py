@@ -9,7 +9,6 @@ from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release, Source
 from lockflight.api.reviews import MAX_JOINS, MAX_PEOPLE, SourceRequest
-from lockflight.policy.changes.emergency import open_debts
 from lockflight.policy.gates import applies
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.source.chain import is_answered
@@ -17,6 +16,7 @@ from lockflight.policy.source.claims import refs_to_confirm, refuse_claims
 from lockflight.policy.source.judgment import reading_entry
 from lockflight.policy.source.origin import claimed_commit, running_commits, source_of, starts_in
 from lockflight.policy.source.rules import review_branches
+from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.versions import version_order
 from lockflight.workflow.gather.passages import current_targets

@@ -49,11 +49,13 @@ def test_commands_that_read_or_patch_load_no_gates_and_build_few_models() -> Non
 
 
 @pytest.mark.parametrize("name", ["board", "why"])
-def test_board_and_why_do_not_load_the_life_cycle_of_changes(name):
+def test_board_and_why_do_not_load_what_computes_a_status(name):
+    """import-linter cannot tell whether the exceptions of its contract are loaded at the start."""
     script = f"import sys, {ENTRIES[name].module}; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
     assert "lockflight.insight.views.headline" in loaded
-    assert {"lockflight.policy.changes.lifecycle", "lockflight.insight.views.change"}.isdisjoint(loaded)
+    needless = ("policy.snapshot", "policy.changes.lifecycle", "insight.views.change")
+    assert {f"lockflight.{each}" for each in needless}.isdisjoint(loaded)
 
 
 @pytest.mark.parametrize("name", list(ENTRIES))

@@ -9,9 +9,9 @@ from lockflight.policy.approvals.coverage import (
     contributions_to_keep,
     coverage,
     coverage_of_target,
-    describe_versions,
     describe_work_items,
 )
+from lockflight.policy.terms.status_text import describe_versions
 from tests.unit.policy import builders
 
 

@@ -20,7 +20,6 @@ from lockflight.policy.changes.emergency import (
     has_debts_for,
     missing_ratifying_roles,
     new_debts,
-    open_debts,
     overdue_debts,
     passed_since,
     ratification_state,
@@ -31,6 +30,7 @@ from lockflight.policy.changes.emergency import (
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.settings import EmergencyTerms, emergency_terms
 from lockflight.policy.gates import evaluate_all
+from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Rights
 from lockflight.policy.terms.verdicts import NamedVerdict, SkippedGate, Verdict
 from tests.unit.policy.builders import (

@@ -9,12 +9,8 @@ from hypothesis import strategies as st
 
 from lockflight.api.common import Tier, parse_duration
 from lockflight.api.environment import Environment, ImagePolicy
-from lockflight.policy.environments.effective import (
-    TIER_DEFAULTS,
-    baseline_problems,
-    merge_baseline,
-    upstream_environments,
-)
+from lockflight.policy.environments.effective import TIER_DEFAULTS, baseline_problems, merge_baseline
+from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.snapshot import EffectiveEnvironment
 from tests.unit.policy.builders import FIVE, ROOT, environment
 

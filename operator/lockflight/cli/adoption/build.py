@@ -31,11 +31,11 @@ from lockflight.memory import MIB
 from lockflight.memory import files as bounded
 from lockflight.policy.live.facts import is_test_hook
 from lockflight.policy.plans.approved_objects import identity_of
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.manifests import objects_in
 from lockflight.policy.plans.values_file import write_values_file
 from lockflight.policy.plans.yaml import YamlError, read_documents
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.objects import annotation, at
 from lockflight.policy.tools.settings.patterns import glob
 

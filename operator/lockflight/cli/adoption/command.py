@@ -50,8 +50,8 @@ from lockflight.cli.yaml_output import dump_documents
 from lockflight.insight.deployers.objects import Placement, tool_objects
 from lockflight.insight.needs.environments import Installation, chart_needs
 from lockflight.policy.access.ladder import HIGHEST_LEVEL
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.values_file import write_values_file
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.application_sets import lines_for_pins
 from lockflight.policy.tools.objects import text_at
 from lockflight.policy.tools.outside import has_checksum

@@ -25,9 +25,9 @@ from lockflight.cli.releasespec import merged
 from lockflight.policy.live.facts import has_pods
 from lockflight.policy.plans.argo_hooks import argo_phases, as_helm_hook, with_helm_hooks
 from lockflight.policy.plans.cluster_scoped import group_of
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook, name_of
 from lockflight.policy.plans.images import images_of
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.artifact import unsupported_objects
 from lockflight.policy.tools.objects import at
 from lockflight.policy.tools.outside import any_secret_data, applied_by_tool, has_checksum

@@ -24,7 +24,7 @@ from lockflight.cli.adoption.origin import (
 from lockflight.cli.adoption.texts import with_parameter
 from lockflight.cli.commands import ForbiddenError, NotFoundError
 from lockflight.cli.releasespec import values_from
-from lockflight.policy.plans.difference import join_names
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.objects import at
 
 _ORDER: Final = "components are deployed in their order, and other applications belong in requires of the Release"

@@ -8,7 +8,7 @@ from lockflight.api.common import Manifest
 from lockflight.api.deployer import CONSENT_ANNOTATION, DeployerType
 from lockflight.cli.adoption.helm_record import HelmRecord
 from lockflight.cli.commands import CliError
-from lockflight.policy.plans.difference import join_names
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.objects import annotation, at
 
 Lookup = Callable[[str, str, str], Manifest]

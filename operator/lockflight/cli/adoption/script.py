@@ -8,7 +8,7 @@ from typing import Final
 
 from lockflight.api.common import GUARD_LABEL, STACK_LABEL
 from lockflight.cli import output
-from lockflight.policy.plans.difference import join_names
+from lockflight.policy.terms.status_text import join_names
 
 PIPE: Final = "|"
 

@@ -18,8 +18,8 @@ from lockflight.cli.adoption.withheld import Secrecy
 from lockflight.cli.app import App
 from lockflight.cli.commands import CliError, ForbiddenError
 from lockflight.cli.release import default_name
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.terms.plan import PROMOTION_LABEL
+from lockflight.policy.terms.status_text import join_names
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -22,8 +22,8 @@ from lockflight.cli.objects import first_problem, list_all
 from lockflight.cli.releasespec import MAX_BYTES, merged, read_values
 from lockflight.cli.stack_values import StackEnvironment, default_values, read_stack
 from lockflight.memory import files as bounded
-from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.terms.baselines import baseline_for_tier
 
 APPLICATION: Final = "{application}"
 

@@ -38,9 +38,9 @@ from lockflight.policy.live.manifest_comparison import (
 )
 from lockflight.policy.plans.adoption import difference_from_record
 from lockflight.policy.plans.approved_objects import ApprovedObjects
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.images import images_of, with_planned_names
 from lockflight.policy.terms.digests import IgnoredFields, to_pointer
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.objects import at
 
 UNKNOWN_SOURCE: Final = "oci://registry.example/charts"

@@ -14,8 +14,8 @@ from lockflight.cli.manifests.sources import MAX_BYTES, SourceObject
 from lockflight.memory import MIB
 from lockflight.policy.plans.argo_hooks import ARGO_HOOK, as_helm_hook
 from lockflight.policy.plans.cluster_scoped import group_of
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.manifests import MOST_OBJECTS
+from lockflight.policy.terms.status_text import join_names
 
 _MAX_STORED: Final = MIB * 9 // 10
 """Helm's record is a Secret, and needs some of its 1 MiB for itself."""

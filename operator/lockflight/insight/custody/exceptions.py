@@ -16,10 +16,10 @@ from lockflight.api.scans import ScanReliance
 from lockflight.insight.custody.deployments import Deployment, reviewed_ranges, short
 from lockflight.insight.population import RecordedChange, approvals_of_start, decider
 from lockflight.policy.custody.facts import NOT_READ
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.scans.summary import describe_waiver
 from lockflight.policy.source.chain import authors_in
 from lockflight.policy.terms.persons import Persons
+from lockflight.policy.terms.status_text import join_names
 
 _MAX_NAMED: Final = 10
 

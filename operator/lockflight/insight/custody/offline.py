@@ -10,11 +10,11 @@ from lockflight.api.signatures import PROVENANCE_TYPES, VerifiedSignature
 from lockflight.insight.custody.deployments import Commit, Deployment, short
 from lockflight.insight.population import RecordedKind
 from lockflight.policy.artifacts.facts import document_path
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.policy.source.chain import authors_in
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.persons import BUILT_IN
+from lockflight.policy.terms.status_text import join_names
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,8 @@ from collections.abc import Iterable
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.insight.documents.model import Block, table
-from lockflight.policy.approvals.coverage import describe_comparison, describe_versions, describe_work_items
+from lockflight.policy.approvals.coverage import describe_comparison, describe_work_items
+from lockflight.policy.terms.status_text import describe_versions
 
 
 def covered_table(changes: Iterable[ChangeRequest], stack: str | None = None) -> Block | None:

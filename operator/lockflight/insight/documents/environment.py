@@ -41,12 +41,12 @@ from lockflight.insight.population import recorded_changes
 from lockflight.insight.views.board import running_version
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.policy.approvals.evidence import required_evidence
-from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.artifacts.rules import artifact_rules, describe_rule
 from lockflight.policy.audit.deliveries import DeliveryRecords
 from lockflight.policy.delivery import ENDS, End, change_type, failed_deployments
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.terms.baselines import baseline_for_tier
 
 _CARRIED_OUT: Final = (ChangePhase.IMPLEMENT, ChangePhase.REVIEW, ChangePhase.CLOSED)
 

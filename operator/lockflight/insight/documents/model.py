@@ -17,9 +17,9 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.insight.population import HEADERS, people
 from lockflight.insight.ratifications import Ratifications, decision_words, ratifiers
 from lockflight.insight.text import on_one_line
-from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.tickets import relayed_from
 from lockflight.policy.environments.fates import Fates
+from lockflight.policy.terms.progress import failed_watch
 
 NOTHING: Final = "-"
 _UTC: Final = ZoneInfo("UTC")

@@ -14,7 +14,7 @@ from lockflight.api.standardchange import StandardChange
 from lockflight.insight.process.rules import Process, Rule, Stage, is_rejected, key_of, name_of
 from lockflight.policy.approvals.decisions import separates_functions
 from lockflight.policy.approvals.evidence import comes_from_git_server
-from lockflight.policy.approvals.required import assign_roles, baseline_for_tier
+from lockflight.policy.approvals.required import assign_roles
 from lockflight.policy.calendar.freezes import (
     LOOK_AHEAD,
     covering_freezes,
@@ -36,6 +36,7 @@ from lockflight.policy.calendar.windows import (
 )
 from lockflight.policy.changes.standard import valid_until
 from lockflight.policy.environments.effective import baseline_problems, normal_change_approvals
+from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.persons import persons_of
 
 APPROVE: Final = "approve"

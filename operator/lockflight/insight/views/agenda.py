@@ -19,13 +19,14 @@ from lockflight.insight.views.rule import changed_settings, rejection_of
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import is_too_early
-from lockflight.policy.changes.emergency import open_debts, owes_ratification
+from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.removals import LOSSES, data_losses, describe_removals
 from lockflight.policy.changes.route_status import change_warnings, describe_lateness, has_own_route, route_rows
 from lockflight.policy.changes.story import describe_rollback_plan, story_of
 from lockflight.policy.custody.line import custody_rows, custody_to_discuss, custody_topics
 from lockflight.policy.gates.rules import changes_since_approval
 from lockflight.policy.scans.summary import findings_to_discuss, scan_rows, scan_topics
+from lockflight.policy.terms.debts import open_debts
 
 HIGH_RISK: Final = "high risk"
 NO_SCHEDULE: Final = "no fixed time"

@@ -20,7 +20,7 @@ from lockflight.insight.population import (
     without_ticket,
 )
 from lockflight.insight.ratifications import Ratifications, describe_decision
-from lockflight.policy.approvals.failures import describe_replacement
+from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.audit.chain import Finding, Flaw, Head
 from lockflight.policy.record_comparison import (
     ALL,

@@ -16,7 +16,7 @@ from lockflight.insight.recorded_fates import is_back_out, name_in
 from lockflight.insight.views.audit import describe_outcome, record_row
 from lockflight.insight.views.headline import Tone
 from lockflight.insight.views.wording import Fact, short
-from lockflight.policy.approvals.failures import describe_replacement
+from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.source.messages import describe_range
 

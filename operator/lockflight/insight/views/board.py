@@ -20,9 +20,8 @@ from lockflight.insight.views.unpromoted import Unpromoted, find_unpromoted
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.environments.fates import Fate, Fates, State
 from lockflight.policy.environments.health_text import brief_health
-from lockflight.policy.environments.running import describe_components
-from lockflight.policy.environments.targets import PARTLY_REMOVED
-from lockflight.policy.environments.waves import is_in_all_clusters
+from lockflight.policy.terms.progress import PARTLY_REMOVED, is_in_all_clusters
+from lockflight.policy.terms.status_text import describe_components
 
 T = TypeVar("T", Environment, Release, Promotion)
 

@@ -19,8 +19,8 @@ from lockflight.policy.changes.route_status import has_own_route
 from lockflight.policy.changes.story import Concern, Story, story_of
 from lockflight.policy.custody.line import describe_custody
 from lockflight.policy.environments.fates import Fate, Fates
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.scans.summary import scan_rows
+from lockflight.policy.terms.status_text import join_names
 
 MAX_LINES: Final = 6
 """Per environment. The last one says how much is left out."""

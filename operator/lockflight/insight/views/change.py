@@ -20,12 +20,7 @@ from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.measurements import Series, dump_series, series_of_release, summary_of
 from lockflight.insight.views.wording import Fact, one_line, short, when
 from lockflight.policy.approvals.conditions import condition_of, remark_of
-from lockflight.policy.approvals.coverage import (
-    describe_authors,
-    describe_comparison,
-    describe_versions,
-    describe_work_items,
-)
+from lockflight.policy.approvals.coverage import describe_authors, describe_comparison, describe_work_items
 from lockflight.policy.approvals.decisions import change_approvals
 from lockflight.policy.approvals.failures import describe_replacements
 from lockflight.policy.approvals.required import is_among
@@ -46,6 +41,7 @@ from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.terms.git_links import without_login
 from lockflight.policy.terms.persons import BUILT_IN, Persons, persons_of
 from lockflight.policy.terms.rights import AssumedRights
+from lockflight.policy.terms.status_text import describe_versions
 
 
 @dataclass(frozen=True, slots=True)

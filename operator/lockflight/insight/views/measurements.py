@@ -8,7 +8,7 @@ from typing import Final
 from lockflight.api.analysis import Analysis, Measurement, MeasurementOutcome
 from lockflight.api.promotion import Action, Promotion
 from lockflight.insight.views.wording import Fact
-from lockflight.policy.analysis.measuring import describe_limits
+from lockflight.policy.terms.status_text import describe_limits
 
 WIDTH: Final = 400
 HEIGHT: Final = 80

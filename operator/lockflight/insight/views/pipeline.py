@@ -19,8 +19,8 @@ from lockflight.api.promotion import Phase, Promotion
 from lockflight.insight.views.board import Cell, PromotionOverview, Stack, describe_unknown
 from lockflight.insight.views.headline import BY_REASON, Headline, Tone, day_or_time, fate_headline, headline
 from lockflight.policy.calendar.windows import Target, freeze_selects
-from lockflight.policy.environments.effective import upstream_environments
 from lockflight.policy.environments.health_text import brief_health, describe_health
+from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.environments.waves import current_cluster
 
 _URGENCY: Final = {tone: rank for rank, tone in enumerate(Tone)}

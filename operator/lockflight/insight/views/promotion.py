@@ -18,20 +18,17 @@ from lockflight.api.release import Release
 from lockflight.api.removals import Effect
 from lockflight.insight.views.board import running_version
 from lockflight.insight.views.wording import when
-from lockflight.policy.analysis.measuring import describe_analysis
-from lockflight.policy.analysis.watch import failed_watch
-from lockflight.policy.approvals.coverage import describe_versions
-from lockflight.policy.approvals.external import authorized_step
-from lockflight.policy.approvals.failures import describe_replacement, replaced_results
+from lockflight.policy.approvals.replaced import describe_replacement, replaced_results
 from lockflight.policy.changes.removal_words import removal_verb
 from lockflight.policy.changes.removals import describe_removals
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
 from lockflight.policy.environments.outage import gates_waiting_for_cluster
 from lockflight.policy.environments.places import describe_left_behind
-from lockflight.policy.promotion.canaries.following import describe as describe_canary
 from lockflight.policy.terms.commands import create_change_command, create_release_command, review_command
 from lockflight.policy.terms.gate_traits import for_each_gate
+from lockflight.policy.terms.progress import authorized_step, failed_watch
+from lockflight.policy.terms.status_text import describe_analysis, describe_canary, describe_versions
 
 _RAISE = "{create_change}"
 _ANOTHER_CHANGE = f"this change can no longer open the gate; raise a new one: {_RAISE}"

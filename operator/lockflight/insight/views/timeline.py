@@ -13,10 +13,10 @@ from lockflight.api.release import Passage, Release
 from lockflight.insight.stack_objects import StackObjects
 from lockflight.insight.views.headline import Headline, Tone, fate_headline, not_yet, verdict_headline, who_acts
 from lockflight.insight.views.pipeline import Pipeline
-from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.environments.fates import Fate, State
 from lockflight.policy.forecast.path import PathStage, forecast_path
 from lockflight.policy.terms.gate_traits import TRAITS
+from lockflight.policy.terms.progress import failed_watch
 from lockflight.policy.terms.verdicts import NamedVerdict
 
 

@@ -9,7 +9,7 @@ from lockflight.api.common import Tier, find
 from lockflight.api.environment import Environment, Require
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.environments.effective import upstream_environments
+from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.terms.versions import version_order
 
 

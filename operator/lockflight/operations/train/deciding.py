@@ -14,9 +14,10 @@ from lockflight.operations.matters import APPROVED, REVIEW, SIGN_OFFS, foreseen_
 from lockflight.operations.train.deploying import on_board
 from lockflight.operations.train.listing import Answers, Item, Member, Train
 from lockflight.operations.train.topics import health_topics, topics_of
-from lockflight.policy.approvals.failures import describe_replacement, replaced_failures
-from lockflight.policy.changes.emergency import open_debts
+from lockflight.policy.approvals.failures import replaced_failures
+from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.changes.route_status import route_warnings
+from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.plan import short_digest
 
 

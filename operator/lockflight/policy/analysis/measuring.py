@@ -30,6 +30,8 @@ from lockflight.api.analysis import (
 from lockflight.api.common import duration_field, format_duration, parse_duration
 from lockflight.policy.analysis.queries import Placeholders, QueryError, expand
 from lockflight.policy.analysis.reach import LOOKBACK, reach_of
+from lockflight.policy.terms.status_text import describe_analysis as describe_analysis
+from lockflight.policy.terms.status_text import describe_limits as describe_limits
 from lockflight.policy.terms.verdicts import format_utc
 
 REFERENCE_SAMPLES: Final = 10
@@ -301,27 +303,6 @@ def why_blind(analysis: Analysis) -> str:
     if last is None and analysis.skipped:
         return f"metrics server {analysis.server} still repeated older samples: measure for more than 5m"
     return f"on metrics server {analysis.server}, {_ADVICE[last.outcome if last else MeasurementOutcome.NO_DATA]}"
-
-
-def describe_analysis(analysis: Analysis) -> str:
-    """Its name, its cluster, and its message."""
-    return f"{analysis.name}{f' in {analysis.cluster}' if analysis.cluster else ''}: {analysis.message}"
-
-
-_WITHOUT_REFERENCE: Final = {
-    "First": " (a first deployment has nothing to compare with)",
-    "Missing": " (there is no value from before the deployment)",
-    "Zero": " (0 before the deployment, which needs a tolerance to compare with)",
-}
-
-
-def describe_limits(analysis: Analysis) -> str:
-    """The healthy values, such as ``at most 0.01``."""
-    parts = [f"{words} {limit}" for words, limit in (("at least", analysis.min), ("at most", analysis.max)) if limit]
-    text, reference = " and ".join(parts), analysis.reference
-    if reference is not None and reference.state == "Measured":
-        return f"{text} ({reference.value} before the deployment)"
-    return text + (_WITHOUT_REFERENCE.get(reference.state, "") if reference else "")
 
 
 def format_number(value: float) -> str:

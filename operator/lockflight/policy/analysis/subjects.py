@@ -8,7 +8,7 @@ from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.measuring import Subject
 from lockflight.policy.analysis.queries import Placeholders
-from lockflight.policy.analysis.watch import failed_watch
+from lockflight.policy.terms.progress import failed_watch
 
 
 def previous_promotion(promotion: Promotion, peers: Iterable[Promotion]) -> Promotion | None:

@@ -14,8 +14,6 @@ from lockflight.policy.analysis.measuring import (
     Subject,
     cancel_analysis,
     delay_of,
-    describe_analysis,
-    describe_limits,
     end_analysis,
     fewest_measurements,
     first_measurement,
@@ -29,6 +27,8 @@ from lockflight.policy.analysis.measuring import (
     without_waiting,
 )
 from lockflight.policy.analysis.reach import has_long_range
+from lockflight.policy.terms.progress import failed_watch as failed_watch
+from lockflight.policy.terms.status_text import describe_analysis, describe_limits
 from lockflight.policy.terms.verdicts import format_utc
 
 
@@ -140,12 +140,6 @@ def _listed(analyses: Iterable[Analysis]) -> str:
 
 def _watching(until: datetime) -> str:
     return f"watched until {format_utc(until)}"
-
-
-def failed_watch(promotion: Promotion) -> WatchStatus | None:
-    """The watch period of a promotion, if the release was unhealthy in it."""
-    watch = promotion.status.watch
-    return watch if watch is not None and watch.state is AnalysisState.FAILED else None
 
 
 def cause_of_rollback(rollback: Promotion, peers: Iterable[Promotion]) -> Promotion | None:

@@ -16,9 +16,9 @@ from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.analysis.rules import metric_rules
 from lockflight.policy.analysis.servers import MetricsServer, describe_servers
-from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.failures import evidence_failures
 from lockflight.policy.terms.digests import canonical_digest
+from lockflight.policy.terms.progress import failed_watch
 
 RULES_IN_CONTEXT: Final[dict[str, Any]] = {
     "soak_metrics": True,

@@ -26,6 +26,7 @@ from lockflight.policy.terms.git_links import comparison_url, is_same_repository
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.persons import BUILT_IN, fold
 from lockflight.policy.terms.plan import Plan, Revision
+from lockflight.policy.terms.status_text import describe_versions as describe_versions
 from lockflight.policy.terms.versions import is_version, version_order
 
 _MAX_RUNNING: Final = 32
@@ -255,15 +256,6 @@ def _order(version: str) -> tuple[object, ...]:
 
 
 # In words
-
-
-def describe_versions(covers: Coverage) -> str:
-    """Such as ``1.2.0, 1.1.0 (since 1.0.0)``."""
-    shown, more = covers.versions[:10], len(covers.versions[10:]) + covers.more_versions
-    # A version that runs in one place is still brought to another that is further behind.
-    bases = [version for version in covers.since if version not in covers.versions] or covers.since
-    since = f"since {', '.join(bases)}" if bases else "nothing ran there before"
-    return f"{', '.join(shown)}{f' and {more} more' if more else ''} ({since})"
 
 
 def describe_authors(covers: Coverage) -> str:

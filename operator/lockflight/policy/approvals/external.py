@@ -8,20 +8,17 @@ from lockflight.api.environment import Exit, ExternalVerification
 from lockflight.api.promotion import Action, Attestation, Promotion, PromotionStatus, StepStatus, VerificationStatus
 from lockflight.policy.analysis.measuring import cancel_analysis
 from lockflight.policy.approvals.decisions import attestations
-from lockflight.policy.approvals.failures import deciding_result, earlier_failure, has_reason
+from lockflight.policy.approvals.failures import deciding_result, earlier_failure
+from lockflight.policy.approvals.replaced import has_reason
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.plan import PlannedStep
+from lockflight.policy.terms.progress import authorized_step as authorized_step
 from lockflight.policy.terms.rights import Rights
 
 
 def pending_steps(steps: Sequence[PlannedStep]) -> tuple[StepStatus, ...]:
     """The initial status of a promotion's steps."""
     return tuple(StepStatus(name=step.name, state="Pending", role=step.role) for step in steps)
-
-
-def authorized_step(rows: Sequence[StepStatus]) -> StepStatus | None:
-    """The step that may be carried out now."""
-    return next((row for row in rows if row.state == "Authorized"), None)
 
 
 def authorize_step(row: StepStatus, step: PlannedStep, now: datetime) -> StepStatus:

@@ -13,7 +13,7 @@ from lockflight.api.ballots import (
 )
 from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
-from lockflight.api.common import Meta, RoleCount, Tier
+from lockflight.api.common import Meta, RoleCount
 from lockflight.api.coverage import Coverage
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
@@ -23,6 +23,7 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.policy.approvals.conditions import list_conditions
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.baselines import baseline_for_tier as baseline_for_tier
 from lockflight.policy.terms.persons import BUILT_IN, Persons, fold
 
 
@@ -202,21 +203,11 @@ def freeze_was_edited(freeze: FreezeWindow) -> bool:
     return as_approved(freeze).metadata.generation > 1
 
 
-def baseline_for_tier(baselines: Iterable[Environment], tier: Tier) -> Environment | None:
-    """The oldest baseline of a tier, if any."""
-    return min((b for b in baselines if b.spec.tier is tier), key=_age, default=None)
-
-
 def baseline_rule_approvals(baseline: Environment | None) -> tuple[tuple[RoleCount, ...], ...]:
     """The approvals in a baseline's current governance and in the last approved one."""
     if baseline is None:
         return ()
     return _approvals(baseline.spec.governance), _approvals(baseline.status.governance)
-
-
-def _age(environment: Environment) -> tuple[str, str]:
-    created = environment.metadata.creation_timestamp
-    return (created.isoformat() if created else "", environment.metadata.name)
 
 
 def _approvals(rule: Governance | None) -> tuple[RoleCount, ...]:

@@ -21,10 +21,10 @@ from lockflight.policy.approvals.lasting import digest_subject, recorded_failure
 from lockflight.policy.audit.chain import DELETED_RULE_KEY, RULE_KINDS, rule_spec
 from lockflight.policy.backup.format import Backup, BackupError
 from lockflight.policy.backup.proof import EFFECTS, Effect, Trail, describe
-from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.scans.keeping import after_restore
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Revision, short_digest
+from lockflight.policy.terms.progress import promoted_application
 
 ObjectKey = tuple[str, str, str]
 """Kind, namespace, and name."""

@@ -8,12 +8,13 @@ from typing import Final
 from lockflight.api.changerequest import ChangePhase, ChangeRequest, Use
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.analysis.watch import failed_watch, is_inconclusive
+from lockflight.policy.analysis.watch import is_inconclusive
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
+from lockflight.policy.terms.progress import failed_watch
 from lockflight.policy.terms.versions import version_order
 
 DEFAULT_BACK_OUT: Final = timedelta(hours=24)

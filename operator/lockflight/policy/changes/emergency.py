@@ -31,6 +31,8 @@ from lockflight.policy.environments.settings import (
 from lockflight.policy.environments.urgency import is_emergency as is_emergency
 from lockflight.policy.environments.urgency import may_skip_metrics as may_skip_metrics
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.debts import describe_debt as describe_debt
+from lockflight.policy.terms.debts import open_debts as open_debts
 from lockflight.policy.terms.gate_traits import Settlement, debts_settled_by
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights, Rights
@@ -444,11 +446,6 @@ def _was_measured(promotion: Promotion) -> bool:
     return bool(results) and all(results)
 
 
-def open_debts(change: ChangeRequest) -> tuple[Debt, ...]:
-    """Return the debts that are not settled yet."""
-    return tuple(row for row in change.status.debts if row.settled_by is None)
-
-
 def overdue_debts(change: ChangeRequest, now: datetime) -> tuple[Debt, ...]:
     """Return the open debts whose due date has passed."""
     return tuple(row for row in open_debts(change) if row.due_by <= now)
@@ -484,12 +481,6 @@ def environments_with_debts(change: ChangeRequest) -> frozenset[str]:
     return frozenset(
         (*(row.environment for row in rows if row.environment is not None), *environments_of_uses, *environments)
     )
-
-
-def describe_debt(row: Debt, now: datetime) -> str:
-    """Return a debt as text."""
-    upstream = f" of {row.upstream}" if row.upstream else ""
-    return f"{row.gate}{upstream} {'(overdue since' if row.due_by <= now else '(due by'} {format_utc(row.due_by)})"
 
 
 def acceptance(rows: Iterable[Debt]) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
 from lockflight.policy.changes.automatic import is_active_or_succeeded
-from lockflight.policy.environments.targets import execution_order
+from lockflight.policy.terms.progress import execution_order
 from lockflight.policy.terms.versions import version_order
 
 

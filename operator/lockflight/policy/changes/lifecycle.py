@@ -39,10 +39,8 @@ from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.emergency import (
     APPROVER,
     acceptance,
-    describe_debt,
     emergency_approvers,
     next_due_date,
-    open_debts,
     overdue_debts,
     owes_ratification,
 )
@@ -52,6 +50,7 @@ from lockflight.policy.changes.strategies import Reversal, advised_strategy, ref
 from lockflight.policy.changes.tickets import why_ticket_falls_short
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.commands import edit_strategy_command
+from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.former_digests import lacks_security_impact
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF, AssumedRights

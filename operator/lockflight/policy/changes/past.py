@@ -18,9 +18,9 @@ from lockflight.api.history import MAX_EVENTS, ChangeHistory, EventType, History
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.release import Release
 from lockflight.api.tickets import TicketApproval
-from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.approvals.conditions import condition_of
 from lockflight.policy.environments.fates import Fate, Fates
+from lockflight.policy.terms.progress import failed_watch
 
 _MAX_NAME: Final = 253
 _UNDATED: Final = datetime.max.replace(tzinfo=UTC)

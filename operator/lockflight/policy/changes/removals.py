@@ -5,7 +5,7 @@ from typing import Final
 
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.removals import MAX_DELETE_DATA, Effect, Removal
-from lockflight.policy.plans.difference import join_names
+from lockflight.policy.terms.status_text import join_names
 
 _MAX_NAMED: Final = 8
 _MAX_OPTIONS: Final = 32

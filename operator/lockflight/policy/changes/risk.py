@@ -15,17 +15,10 @@ from lockflight.api.release import Release, ReleaseSpec
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
-from lockflight.policy.analysis.watch import failed_watch
 from lockflight.policy.changes.removals import deleted_data
 from lockflight.policy.environments.handovers import predecessors
 from lockflight.policy.plans.adoption import nothing_changes
-from lockflight.policy.plans.difference import (
-    PlanDifference,
-    VersionStep,
-    compare_with_plan,
-    join_names,
-    running_version,
-)
+from lockflight.policy.plans.difference import PlanDifference, VersionStep, compare_with_plan, running_version
 from lockflight.policy.snapshot import (
     DEPLOYED_PHASES,
     FAILED_PHASES,
@@ -39,6 +32,8 @@ from lockflight.policy.terms.former_digests import VERSION_1
 from lockflight.policy.terms.gate_traits import gates_where
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import DIGEST_VERSION, Plan, PlanProblem, Revision
+from lockflight.policy.terms.progress import failed_watch
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import Verdict
 
 RIGHTS: Final = frozenset({"Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"})

@@ -13,7 +13,8 @@ from lockflight.api.promotion import WaitingFor
 from lockflight.api.standardchange import Pattern, StandardChange, StandardUse
 from lockflight.policy.approvals.required import Count, merge_role_counts
 from lockflight.policy.calendar.times import YEARS
-from lockflight.policy.plans.difference import PlanDifference, VersionStep, join_names
+from lockflight.policy.plans.difference import PlanDifference, VersionStep
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import Verdict, passed, waiting
 
 DEFAULT_SUSPEND_AFTER: Final = 1

@@ -9,10 +9,9 @@ from lockflight.api.cluster import Cluster
 from lockflight.api.common import Condition, condition, find, format_duration
 from lockflight.api.environment import Environment
 from lockflight.policy.access.tokens import expires_soon
+from lockflight.policy.environments.outage import CLUSTER_PROBLEMS as CLUSTER_PROBLEMS
 from lockflight.policy.terms.plan import PlanProblem
 
-CLUSTER_PROBLEMS: Final = frozenset({reasons.CLUSTER_MISSING, reasons.CLUSTER_NOT_READY})
-"""Reasons why nothing is known about a target. Whatever runs there continues; a deployment is resumed afterwards."""
 _CLOCKS_AGREE: Final = timedelta(seconds=2)
 
 

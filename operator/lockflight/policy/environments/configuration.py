@@ -12,11 +12,11 @@ from lockflight.api.configuration import MAX_MESSAGE, ConfigurationState, Config
 from lockflight.api.deployer import describe_deployer, tool_in
 from lockflight.api.environment import TargetStatus
 from lockflight.api.promotion import Action, Promotion
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.footprint import build_footprint
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.plan import Footprint
+from lockflight.policy.terms.status_text import join_names
 
 Values = Mapping[str, Any]
 

@@ -44,9 +44,16 @@ from lockflight.policy.environments.source_rules import (
     merge_repositories,
     merge_reviews,
 )
+from lockflight.policy.environments.upstream import declared_upstream, lower_at_approval
+from lockflight.policy.environments.upstream import upstream_environments as upstream_environments
 from lockflight.policy.plans.values import merge_values
 from lockflight.policy.scans.judgment import merge_scan_rules
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.baselines import (
+    merge_calendar,
+    merge_soak,
+    names_calendar,
+)
 from lockflight.policy.terms.plan import merge_data_rules as data_allowed
 
 _BASICS = {"require": Require.ALL, "soak": "0s", "on_failure": OnFailure.ROLLBACK, "timeout": "10m"}
@@ -117,9 +124,8 @@ def merge_baseline(
     check_metric_rules(merged, problems.refuse)
     check_review_rules(merged.entry, problems.refuse)
     _check_upstream(environment, upstream, stack, problems)
-    in_root = baseline is not None and baseline.spec.calendar_ref is not None
     return EffectiveEnvironment(
-        environment.metadata.name, merged, upstream, tuple(problems.problems), in_root, baseline
+        environment.metadata.name, merged, upstream, tuple(problems.problems), names_calendar(baseline), baseline
     )
 
 
@@ -148,43 +154,14 @@ def normal_change_approvals(rule: NormalChange, risk: RiskLevel) -> tuple[RoleCo
     return merge_role_counts((rule.approvals, rule.high_risk if risk is RiskLevel.HIGH else ()))
 
 
-def upstream_environments(environment: Environment, stack: Sequence[Environment]) -> tuple[str, ...]:
-    """The upstream environments in force: one beside or after the approved ones counts once that is approved, too."""
-    declared, in_force = declared_upstream(environment, stack), environment.status.in_force
-    approved = in_force.promotes_from if in_force and environment.spec.promotes_from is None else None
-    if approved and (set(approved) <= set(declared) or set(approved) <= _lower_at_approval(environment, stack)):
-        return approved
-    return declared
-
-
-def _lower_at_approval(environment: Environment, stack: Sequence[Environment]) -> set[str]:
-    """The lower environments that existed when this one was approved. One created again may have another tier."""
-    status = environment.status
-    sealed = status.in_force.approvals if status.in_force else ()
-    approved_at = min((row.at for row in status.observed if row.index in sealed), default=None)
-    if approved_at is None:
-        return set()
-    lower = (e.metadata for e in stack if Tier.LOCAL.rank < e.spec.tier.rank < environment.spec.tier.rank)
-    return {each.name for each in lower if each.creation_timestamp and each.creation_timestamp <= approved_at}
-
-
 def _bypassed(environment: Environment, stack: Sequence[Environment]) -> tuple[Environment, ...]:
     """The bypassed environments, except new ones whose place on the path only waits for approval."""
     bypassed = bypassed_environments(environment, stack, lambda e: upstream_environments(e, stack))
     if not bypassed or environment.status.in_force is None or not environment.status.in_force.approvals:
         return bypassed
     after_approval = bypassed_environments(environment, stack, lambda e: declared_upstream(as_written(e), stack))
-    names = _lower_at_approval(environment, stack) | {each.metadata.name for each in after_approval}
+    names = lower_at_approval(environment, stack) | {each.metadata.name for each in after_approval}
     return tuple(each for each in bypassed if each.metadata.name in names)
-
-
-def declared_upstream(environment: Environment, stack: Sequence[Environment]) -> tuple[str, ...]:
-    """spec.promotesFrom, or the environments of the next lower tier in the stack, except Local."""
-    if environment.spec.promotes_from is not None:
-        return environment.spec.promotes_from
-    lower_environments = [e for e in stack if Tier.LOCAL.rank < e.spec.tier.rank < environment.spec.tier.rank]
-    nearest = max((e.spec.tier.rank for e in lower_environments), default=None)
-    return tuple(sorted(e.metadata.name for e in lower_environments if e.spec.tier.rank == nearest))
 
 
 def _baseline_over_defaults(defaults: EnvironmentSpec, baseline: EnvironmentSpec) -> EnvironmentSpec:
@@ -200,13 +177,13 @@ def _merge_spec(spec: EnvironmentSpec, base: EnvironmentSpec, problems: _Problem
     return base.with_fields(
         promotes_from=spec.promotes_from,
         require=spec.require or base.require,
-        soak=_longest(spec.soak, base.soak),
+        soak=merge_soak(spec, base),
         soak_metrics=merge_checks("soakMetrics", spec.soak_metrics, base.soak_metrics, problems.refuse),
         watch=merge_watch(spec.watch, base.watch, problems.refuse),
         target=spec.target or base.target,
         url=spec.url or base.url,
         entry=_merge_entry(spec.entry, base.entry, problems),
-        calendar_ref=base.calendar_ref or spec.calendar_ref,
+        calendar_ref=merge_calendar(spec, base),
         change_control=_merge_change_control(spec.change_control, base.change_control, problems),
         exit=_merge_exit(spec.exit, base.exit, problems),
         values=merge_values(base.values or {}, spec.values or {}) or None,
@@ -497,10 +474,6 @@ def _find_cycle(start: str, by_name: Mapping[str, Environment], stack: Sequence[
                 visited.add(name)
                 ways.append((*path, name))
     return ()
-
-
-def _longest(first: str | None, second: str | None) -> str | None:
-    return max((d for d in (first, second) if d), key=parse_duration, default=None)
 
 
 def _merge_lists(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:

@@ -17,8 +17,7 @@ from lockflight.api.common import ChangeType, Tier
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Phase, Promotion, WaveStatus
 from lockflight.api.release import Passage, Release, ReleaseType
-from lockflight.policy.environments.running import has_left_changes
-from lockflight.policy.environments.targets import PARTLY_REMOVED, promoted_application
+from lockflight.policy.terms.progress import PARTLY_REMOVED, has_left_changes, promoted_application
 from lockflight.policy.terms.versions import version_order
 
 _EVERYWHERE: Final = ""

@@ -8,7 +8,9 @@ from lockflight.api import reasons
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import find
 from lockflight.api.environment import Environment, UnreachableCluster
-from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
+
+CLUSTER_PROBLEMS: Final = frozenset({reasons.CLUSTER_MISSING, reasons.CLUSTER_NOT_READY})
+"""Reasons why nothing is known about a target. Whatever runs there continues; a deployment is resumed afterwards."""
 
 OUTAGE_ADVICE: Final = "Nothing is deployed there until it is back. Promotions then continue by themselves."
 _NOT_READ: Final = (reasons.PLAN_MISSING, reasons.CANNOT_EVALUATE, reasons.SELF_TEST_PENDING)

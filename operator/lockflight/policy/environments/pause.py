@@ -10,10 +10,10 @@ from lockflight.api.analysis import AnalysisState, WatchStatus
 from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.analysis.watch import is_watching, watch_time
 from lockflight.policy.environments.queue import canary_duration, measuring_duration
-from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.environments.urgency import waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters, pause_between_clusters, pause_ends_at
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.progress import execution_order
 
 
 def time_between_clusters(s: Snapshot) -> timedelta:

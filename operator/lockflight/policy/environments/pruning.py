@@ -16,10 +16,10 @@ from lockflight.api.deployer import DeployerType
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.live.facts import APPLIED_BY_ANNOTATION, CONTAINERS, pod_specs, ref_of
 from lockflight.policy.live.ownership import SPARED
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.removals import is_lasting_hook
 from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.tools.objects import annotation, at
 
 Identity = tuple[str, str, str, str]

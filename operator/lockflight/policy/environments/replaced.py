@@ -3,7 +3,7 @@
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.environment_rules import DriftState, DriftStatus
 from lockflight.api.promotion import Phase, Promotion
-from lockflight.policy.environments.running import has_left_changes
+from lockflight.policy.terms.progress import has_left_changes
 
 
 def is_undone(promotion: Promotion) -> bool:

@@ -1,18 +1,20 @@
 """The account of one target: which revision of each component runs, what ran before, and what was verified."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import islice
 
 from lockflight.api.environment import Environment, TargetStatus
-from lockflight.api.promotion import Action, Phase, Promotion
+from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.running import MAX_RUNNING, RunningComponent
 from lockflight.policy.snapshot import ApplicationReleases, Snapshot, TargetPromotions
 from lockflight.policy.terms.helm_history import is_complete, revisions_since_complete, running_revisions
 from lockflight.policy.terms.plan import Revision, short_digest
+from lockflight.policy.terms.progress import has_left_changes as has_left_changes
+from lockflight.policy.terms.status_text import describe_components as describe_components
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,27 +238,9 @@ def only_on_record(
     return tuple(each for each in deleted if not environment.cluster or environment.cluster in each.clusters)
 
 
-def has_left_changes(promotion: Promotion) -> bool:
-    """Whether a promotion has begun to change its target, and has not taken that back."""
-    status = promotion.status
-    if status.execution is None or status.phase is Phase.ROLLED_BACK or promotion.spec.left_in:
-        return False
-    if any(wave.state == "Deployed" for wave in status.waves) or promotion.spec.action is Action.REMOVE:
-        return True
-    if status.execution.remediation in ("Rollback", "Uninstall"):
-        # A back-out can fail.
-        return any(component.state in ("Deployed", "Failed", "Aborted") for component in status.components)
-    return status.execution.remediation != "None"
-
-
 def is_mixed(components: Iterable[RunningComponent]) -> bool:
     """Whether the components belong to different releases."""
     return len({(each.version, each.release_digest) for each in components}) > 1
-
-
-def describe_components(components: Sequence[RunningComponent]) -> str:
-    """The version of each component."""
-    return ", ".join(f"{each.helm_release} {each.version}" for each in components)
 
 
 def _newest_of_each(revisions: Iterable[Revision]) -> tuple[Revision, ...]:

@@ -7,8 +7,8 @@ from lockflight.api.common import duration_field, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.health import HealthState, Interruption, InterruptionCause, TargetHealth
 from lockflight.api.release import Passage
-from lockflight.policy.environments.targets import RunningPeriod
 from lockflight.policy.live.interruptions import merge_interruptions
+from lockflight.policy.terms.progress import RunningPeriod
 
 
 def soaked_time(passage: Passage, now: datetime) -> timedelta:

@@ -6,13 +6,13 @@ from lockflight.api import reasons
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Release
 from lockflight.policy.environments.revisions import rollback_targets
-from lockflight.policy.environments.running import TargetHistory, has_left_changes
-from lockflight.policy.environments.waves import is_in_all_clusters
+from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.plans.adoption import withholds_secrets
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import PlanProblem, Revision, short_digest
+from lockflight.policy.terms.progress import has_left_changes, is_in_all_clusters
 
 
 def refuse_adoption(history: TargetHistory, release: Release, promotion: Promotion) -> PlanProblem | None:

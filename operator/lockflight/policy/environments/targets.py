@@ -4,7 +4,7 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from typing import Final
 
 from lockflight.api.environment import HelmRevision, TargetStatus
@@ -16,6 +16,11 @@ from lockflight.policy.snapshot import ApplicationReleases
 from lockflight.policy.terms.helm_history import is_complete, settled_revision
 from lockflight.policy.terms.helm_history import revisions_from_status as revisions_from_status
 from lockflight.policy.terms.plan import DIGEST_VERSION, Revision, short_digest
+from lockflight.policy.terms.progress import PARTLY_REMOVED as PARTLY_REMOVED
+from lockflight.policy.terms.progress import RunningPeriod as RunningPeriod
+from lockflight.policy.terms.progress import execution_order as execution_order
+from lockflight.policy.terms.progress import execution_start
+from lockflight.policy.terms.progress import promoted_application as promoted_application
 
 # A revision is Lockflight's own if its number was recorded in a status before Helm started. Labels prove nothing:
 # `helm upgrade` copies them to the next revision, whoever runs it, and a chart can contain a Secret that looks alike.
@@ -131,7 +136,6 @@ def _without_labels(revision: Revision) -> Revision:
 _REVERTED_PHASES: Final = (Phase.ROLLED_BACK, Phase.ABORTED)
 MIXED: Final = "Mixed"
 """The state of a target whose components are not those of one release."""
-PARTLY_REMOVED: Final = "PartlyRemoved"
 
 
 def target_statuses(
@@ -178,7 +182,7 @@ def _has_left_nothing(promotion: Promotion, current: TargetStatus | None) -> boo
 def _order_of_changes(promotion: Promotion) -> tuple[datetime, int, str]:
     """Like ``execution_order``, but within one second, Helm's revisions decide."""
     numbers = (number for component in promotion.status.components for number in component.numbers)
-    return _started_at(promotion), max(numbers, default=0), promotion.metadata.name
+    return execution_start(promotion), max(numbers, default=0), promotion.metadata.name
 
 
 def _replaces(deployed: TargetStatus, previous: TargetStatus | None) -> bool:
@@ -272,13 +276,6 @@ def removal_has_begun(row: TargetStatus, promotions: Iterable[Promotion], enviro
         # What a handover has failed to give away is still watched.
         if not (p.spec.hands_over and p.status.phase in (Phase.FAILED, Phase.ABORTED))
     )
-
-
-def promoted_application(promotion: Promotion) -> str:
-    """The application that a promotion changes, even if its Release was deleted."""
-    rows = promotion.status.components
-    # Promotions without status.application always named Helm releases <application>-<component>.
-    return promotion.status.application or (rows[0].helm_release.removesuffix(f"-{rows[0].name}") if rows else "")
 
 
 def _apply_removal(rows: dict[str, TargetStatus], promotion: Promotion) -> None:
@@ -451,7 +448,7 @@ def _without_outdated(promotions: Sequence[Promotion], shown: TargetStatus | Non
     """If the promotion of what runs was deleted, earlier ones do not tell its revisions: it may have begun with 1."""
     if shown is None or any(each.metadata.uid == shown.promotion_uid for each in promotions):
         return promotions
-    return [each for each in promotions if _started_at(each) > shown.deployed_at]
+    return [each for each in promotions if execution_start(each) > shown.deployed_at]
 
 
 def _last_promoted_revisions(promotions: Iterable[Promotion]) -> Mapping[str, int]:
@@ -497,19 +494,6 @@ def obsolete_helm_releases(
     )
 
 
-@dataclass(frozen=True, slots=True)
-class RunningPeriod:
-    """A period in which the release ran; ``until`` is None if it is still running."""
-
-    since: datetime
-    until: datetime | None = None
-
-    @property
-    def length(self) -> timedelta | None:
-        """How long it lasted; None if it is still running."""
-        return self.until - self.since if self.until is not None else None
-
-
 def running_periods(row: Passage, release: Release, promotions: Sequence[Promotion]) -> tuple[RunningPeriod, ...]:
     """The periods in which ``release`` ran in one environment, starting with the one recorded in ``row``.
 
@@ -519,11 +503,11 @@ def running_periods(row: Passage, release: Release, promotions: Sequence[Promoti
     since, periods = row.running_since, []
     # Earlier promotions are in the proof already. Some may have been deleted, so the rest would tell another story.
     counted_until = row.running_since or row.replaced_at
-    if since is None and any(_started_at(promotion) == counted_until for promotion in promotions):
+    if since is None and any(execution_start(promotion) == counted_until for promotion in promotions):
         # The one that replaced it may still back out.
         since = counted_until
     for promotion in sorted(promotions, key=execution_order):
-        start = _started_at(promotion)
+        start = execution_start(promotion)
         if promotion.spec.left_in or (counted_until is not None and start < counted_until):
             continue
         before, verified = since, promotion.status.verified_at
@@ -539,11 +523,6 @@ def running_periods(row: Passage, release: Release, promotions: Sequence[Promoti
     return (*periods, RunningPeriod(since)) if since is not None else tuple(periods)
 
 
-def execution_order(promotion: Promotion) -> tuple[datetime, str]:
-    """Sort key: when the promotion started to change the target, then its name."""
-    return _started_at(promotion), promotion.metadata.name
-
-
 def tracked_promotions(promotions: Iterable[Promotion]) -> tuple[Promotion, ...]:
     """The promotions, without restored ones whose Helm releases were lost or have changed since the backup."""
     return tuple(promotion for promotion in promotions if _untracked_since(promotion) is None)
@@ -551,11 +530,6 @@ def tracked_promotions(promotions: Iterable[Promotion]) -> tuple[Promotion, ...]
 
 def _untracked_since(promotion: Promotion) -> datetime | None:
     return promotion.restored.untracked_since if promotion.restored else None
-
-
-def _started_at(promotion: Promotion) -> datetime:
-    execution = promotion.status.execution
-    return execution.started_at if execution else datetime.max.replace(tzinfo=UTC)
 
 
 def _belongs_to_release(promotion: Promotion, release: Release, digest: str) -> bool:

@@ -21,22 +21,19 @@ from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, 
 from lockflight.api.release import Release
 from lockflight.policy.analysis.watch import is_watching
 from lockflight.policy.environments.revisions import revision_is_verified
-from lockflight.policy.environments.targets import (
-    execution_order,
-    promoted_application,
-    revisions_from_status,
-    target_statuses,
-)
+from lockflight.policy.environments.targets import revisions_from_status, target_statuses
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.difference import compare_with_plan
 from lockflight.policy.snapshot import Snapshot, TargetPromotions
 from lockflight.policy.terms.digests import canonical_digest
 from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import Plan, PlanProblem, Revision, short_digest
+from lockflight.policy.terms.progress import DONE_WAVE_STATES, execution_order, promoted_application
+from lockflight.policy.terms.progress import clusters_with_release as clusters_with_release
+from lockflight.policy.terms.progress import is_in_all_clusters as is_in_all_clusters
 
 T = TypeVar("T")
 
-_DONE = ("Deployed", "Unchanged")
 _LONG_AGO = datetime.min.replace(tzinfo=UTC)
 _MAX_REMOVED = 256
 
@@ -47,7 +44,7 @@ _MAX_REMOVED = 256
 def current_cluster(promotion: Promotion) -> str:
     """The cluster that the components, the verification, and the plan in the status are about."""
     status = promotion.status
-    left = [wave.cluster for wave in status.waves if wave.state not in _DONE]
+    left = [wave.cluster for wave in status.waves if wave.state not in DONE_WAVE_STATES]
     deployed = [wave.cluster for wave in status.waves if wave.state == "Deployed"]
     if left or deployed:
         return left[0] if left else deployed[-1]
@@ -488,16 +485,6 @@ def end_waves(waves: Iterable[WaveStatus], *, taken_back: bool) -> tuple[WaveSta
     """The waves when the promotion ends. ``taken_back``: nothing of it is left in the current cluster."""
     ends = {"Pending": "NotStarted", "Deploying": "RolledBack" if taken_back else "Failed"}
     return tuple(w.with_fields(state=ends.get(w.state, w.state)) for w in waves)
-
-
-def clusters_with_release(waves: Iterable[WaveStatus]) -> tuple[str, ...]:
-    """The clusters in which the promotion, or one before it, has deployed the release."""
-    return tuple(wave.cluster for wave in waves if wave.state in _DONE)
-
-
-def is_in_all_clusters(status: PromotionStatus) -> bool:
-    """Whether no cluster is left."""
-    return len(clusters_with_release(status.waves)) == len(status.waves)
 
 
 def describe_waves(promotion: Promotion, waves: Collection[WaveStatus]) -> str:

@@ -8,17 +8,17 @@ from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.api.deployer import tool_in
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
-from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
 from lockflight.policy.environments.handovers import former_names, is_automatic, was_handed_over
+from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.places import how_to_regain_access
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.gates.tool_settings import with_tool_settings
 from lockflight.policy.plans.canary_problems import unsupported_canaries
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.immutable import describe_obstacle, describe_outcomes
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import promote_command
 from lockflight.policy.terms.plan import HelmStatus, Plan, PlanProblem, Revision, deployer_user
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, passed, waiting
 
 

@@ -17,10 +17,9 @@ from lockflight.policy.environments.pause import next_cluster_starts_at, watch_b
 from lockflight.policy.environments.queue import promotion_ahead
 from lockflight.policy.environments.replaced import is_undone
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
-from lockflight.policy.environments.targets import execution_order
-from lockflight.policy.environments.waves import clusters_with_release
 from lockflight.policy.snapshot import GateInput, Snapshot, TargetPromotions, needs_release_and_environment
 from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.progress import clusters_with_release, execution_order
 from lockflight.policy.terms.verdicts import RECHECK_INTERVAL, Verdict, denied, format_utc, passed, waiting
 
 

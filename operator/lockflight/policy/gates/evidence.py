@@ -13,7 +13,8 @@ from lockflight.policy.approvals.evidence import (
     evidence_status,
     required_evidence,
 )
-from lockflight.policy.approvals.failures import describe_replacement, legacy_evidence, replaced_failures
+from lockflight.policy.approvals.failures import legacy_evidence, replaced_failures
+from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.gates.reviews import with_reviews
 from lockflight.policy.gates.scans import with_scans
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment

@@ -8,16 +8,11 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import WaitingFor
-from lockflight.policy.changes.emergency import (
-    acceptance,
-    describe_debt,
-    is_emergency,
-    next_due_date,
-    overdue_debts,
-)
+from lockflight.policy.changes.emergency import acceptance, is_emergency, next_due_date, overdue_debts
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import review_command
+from lockflight.policy.terms.debts import describe_debt
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
 

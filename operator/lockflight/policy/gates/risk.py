@@ -17,10 +17,10 @@ from lockflight.policy.changes.risk import (
 )
 from lockflight.policy.environments.revisions import is_deployed
 from lockflight.policy.plans.canary_problems import dropped_analyses
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.former_digests import lacks_security_impact
 from lockflight.policy.terms.plan import Plan
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
 

@@ -14,11 +14,12 @@ from lockflight.api.common import format_duration, parse_duration
 from lockflight.api.health import InterruptionCause
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Passage
-from lockflight.policy.analysis.measuring import describe_analysis, expected_end, time_to_measure, why_blind
+from lockflight.policy.analysis.measuring import expected_end, time_to_measure, why_blind
 from lockflight.policy.analysis.soak import deciding_analyses, result_of, soak_checks
 from lockflight.policy.environments.soak_time import current_interruption, soak_ends_at, soaked_time
-from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.status_text import describe_analysis
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 from lockflight.policy.upstream import passed_environments, upstream_path
 

@@ -16,15 +16,16 @@ from lockflight.api.kinds import BY_NAME
 from lockflight.api.kinds import Rule as Rule
 from lockflight.api.promotion import Phase, Promotion
 from lockflight.api.release import Release
-from lockflight.policy.approvals.coverage import describe_comparison, describe_versions, describe_work_items
+from lockflight.policy.approvals.coverage import describe_comparison, describe_work_items
 from lockflight.policy.approvals.decisions import reviews
-from lockflight.policy.approvals.failures import describe_replacement, describe_replacements, replaced_failures
+from lockflight.policy.approvals.failures import describe_replacements, replaced_failures
+from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.approvals.required import barred_from_reviewing, editors_of, same_person
 from lockflight.policy.calendar.meetings import Meeting
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import decide_by
 from lockflight.policy.changes.back_out import back_out_until
-from lockflight.policy.changes.emergency import describe_debt, open_debts, owes_ratification
+from lockflight.policy.changes.emergency import owes_ratification
 from lockflight.policy.changes.lifecycle import (
     DecisionRequest,
     asked_to_approve,
@@ -41,8 +42,10 @@ from lockflight.policy.changes.story import story_of
 from lockflight.policy.notifications.message import Item, item_id, plain
 from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.debts import describe_debt, open_debts
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights
+from lockflight.policy.terms.status_text import describe_versions
 from lockflight.policy.terms.verdicts import format_utc
 
 DUE_SOON: Final = timedelta(days=1)

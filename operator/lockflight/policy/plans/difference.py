@@ -20,6 +20,7 @@ from lockflight.policy.terms.digests import child_path, shorten_path
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.placement import qualified_name
 from lockflight.policy.terms.plan import Footprint, Plan, Revision
+from lockflight.policy.terms.status_text import join_names as join_names
 from lockflight.policy.terms.versions import is_same_chart_version, is_version, parse_chart_version, parse_version
 
 _NONE: Final = "nothing"
@@ -308,13 +309,6 @@ def version_step(before: str, after: str, parse: Callable[[str], semver.Version]
     if new.minor != old.minor:
         return VersionStep.MINOR
     return VersionStep.SAME if new == old else VersionStep.PATCH
-
-
-def join_names(names: Iterable[str], limit: int = 12) -> str:
-    """The first ``limit`` names without duplicates, and how many more there are."""
-    unique = list(dict.fromkeys(names))
-    unlisted = f" and {len(unique) - limit} more" if len(unique) > limit else ""
-    return ", ".join(unique[:limit]) + unlisted
 
 
 def _changed_values(old_footprint: Footprint | None, becomes: Footprint | None) -> list[str]:

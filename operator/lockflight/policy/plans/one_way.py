@@ -18,9 +18,9 @@ from lockflight.policy.live.facts import has_pods, is_deployers_field
 from lockflight.policy.live.manifest_comparison import fulfills
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.data_objects import has_keys
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.stored_fields import versions_with_later_fields
+from lockflight.policy.terms.status_text import join_names
 
 FieldPath = tuple[str, ...]
 

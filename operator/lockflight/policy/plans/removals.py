@@ -24,10 +24,10 @@ from lockflight.policy.plans.data_objects import (
     object_name,
 )
 from lockflight.policy.plans.definitions import is_definition
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.generated import Generated, Keys, secrets_in, values_of
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.terms.plan import Ref
+from lockflight.policy.terms.status_text import join_names
 
 _Identity = tuple[str, str]
 """API group, and the name in the form of ``object_name``."""

@@ -7,8 +7,8 @@ from lockflight.api.common import Manifest
 from lockflight.policy.live.facts import has_pods, is_temporary, ref_of
 from lockflight.policy.live.manifest_comparison import NOTHING_IGNORED, possible_drift
 from lockflight.policy.live.readiness import not_ready
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.terms.plan import Ref
+from lockflight.policy.terms.status_text import join_names
 
 _MAX_NAMED = 3
 

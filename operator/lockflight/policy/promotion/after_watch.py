@@ -10,12 +10,12 @@ from lockflight.api.environment import Environment, OnFailure
 from lockflight.api.promotion import Action, Promotion
 from lockflight.api.release import Passage, Release
 from lockflight.policy.analysis.subjects import previous_release
-from lockflight.policy.analysis.watch import failed_watch, time_for_answers
+from lockflight.policy.analysis.watch import time_for_answers
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
 from lockflight.policy.environments.running import TargetHistory
-from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.environments.way_back import way_back
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.progress import execution_order, failed_watch
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.policy.upstream import updated_passages
 

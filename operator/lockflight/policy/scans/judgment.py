@@ -23,12 +23,12 @@ from lockflight.api.scans import (
 from lockflight.policy.approvals.evidence import waiver_objection
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.artifacts.facts import platform_digests
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.scans.findings import Tally, with_findings
 from lockflight.policy.scans.keeping import latest_scans
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, Refuse
 from lockflight.policy.terms.rights import APPROVAL_ROLES, ATTEST, EVIDENCE_TYPES, WAIVE, NamedRight, Question, Rights
+from lockflight.policy.terms.status_text import join_names
 from lockflight.policy.terms.verdicts import format_utc
 
 

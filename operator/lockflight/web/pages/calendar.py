@@ -15,12 +15,12 @@ from lockflight.api.freezewindow import FreezePhase, FreezeWindow, FreezeWindowS
 from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.insight.views import calendar as view
-from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.calendar.held_releases import changes_during
 from lockflight.policy.calendar.icalendar import icalendar
 from lockflight.policy.calendar.schedule import Entry, EntryKind, Schedule, build_schedule, change_uid
 from lockflight.policy.calendar.times import read_day
 from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.web import offers
 from lockflight.web.readable import ReadableObjects
 from lockflight.web.visit import READING, Site, Visit, zone_of

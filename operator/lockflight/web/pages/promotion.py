@@ -28,12 +28,11 @@ from lockflight.insight.views.headline import (
     since_then,
 )
 from lockflight.insight.views.tools import AppliedByTool, applied_by_tools
-from lockflight.policy.approvals.coverage import describe_versions
 from lockflight.policy.changes.answers import last_rejected
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.environments.health_text import health_of_promotion
-from lockflight.policy.promotion.canaries.following import describe as describe_canary
+from lockflight.policy.terms.status_text import describe_canary, describe_versions
 from lockflight.web import offers
 from lockflight.web.offers import Offer
 from lockflight.web.readable import ReadableObjects

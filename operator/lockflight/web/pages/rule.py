@@ -11,7 +11,7 @@ from lockflight.api.kinds import BY_NAME, RULE_MODELS, Kind
 from lockflight.insight.views import rule as view
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, asked_to_approve_rule, why_closed
 from lockflight.policy.changes.asked import roles_asked
-from lockflight.policy.environments.effective import declared_upstream
+from lockflight.policy.environments.upstream import declared_upstream
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent
 from lockflight.web.person import Right

@@ -23,8 +23,8 @@ from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_sign_off
 from lockflight.policy.changes.route_status import describe_route, route_warnings, takes_train
-from lockflight.policy.environments.effective import upstream_environments
 from lockflight.policy.environments.settings import hold_in_force
+from lockflight.policy.environments.upstream import upstream_environments
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.web import decisions
 from lockflight.web.decisions import Unsent

@@ -10,8 +10,8 @@ from lockflight.api.release import Release
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.replacement import with_place
 from lockflight.policy.changes.route import Route, route_of
-from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.progress import execution_order
 from lockflight.workflow.change.authorized import hypothetical_promotion
 from lockflight.workflow.gather.gatherer import snapshot_without_helm
 from lockflight.workflow.gather.rule_lookup import calendar_of

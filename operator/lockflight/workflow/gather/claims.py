@@ -5,8 +5,9 @@ from collections.abc import Iterable, Sequence
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Promotion
 from lockflight.api.release import Release
-from lockflight.policy.environments.targets import application_revisions, execution_order, promoted_application
+from lockflight.policy.environments.targets import application_revisions
 from lockflight.policy.terms.plan import HelmStatus, Revision
+from lockflight.policy.terms.progress import execution_order, promoted_application
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index
 

@@ -11,12 +11,13 @@ from lockflight.api.in_force import as_approved
 from lockflight.api.promotion import Action, Phase, Promotion
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange, StandardUse
-from lockflight.policy.analysis.watch import failed_watch, is_inconclusive, is_watched
+from lockflight.policy.analysis.watch import is_inconclusive, is_watched
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.calendar.windows import critical_freezes
 from lockflight.policy.changes.back_out import uses_with_setbacks
 from lockflight.policy.changes.tickets import required_systems
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.progress import failed_watch
 from lockflight.workflow.runtime.context import ReadContext
 from lockflight.workflow.runtime.keys import Index
 

@@ -25,7 +25,6 @@ from lockflight.policy.approvals.in_force import seal, with_seal
 from lockflight.policy.approvals.required import (
     Count,
     RuleObject,
-    baseline_for_tier,
     baseline_rule_approvals,
     freeze_was_edited,
     merge_role_counts,
@@ -35,9 +34,11 @@ from lockflight.policy.calendar.boarding import UnknownTrain, assign_train, cale
 from lockflight.policy.calendar.freezes import approvals_to_lift
 from lockflight.policy.calendar.times import InvalidTime
 from lockflight.policy.changes.tickets import required_system
-from lockflight.policy.environments.effective import declared_upstream, merge_baseline
+from lockflight.policy.environments.effective import merge_baseline
+from lockflight.policy.environments.upstream import declared_upstream
 from lockflight.policy.gates.rules import RuleStatus, baseline_digest, last_approved_spec, rule_digest
 from lockflight.policy.snapshot import EffectiveEnvironment
+from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.rights import Question, Rights
 from lockflight.ports.errors import PortError
 from lockflight.workflow.gather.rule_lookup import calendar_namespaces as calendar_namespaces

@@ -17,7 +17,6 @@ from lockflight.api.release import Release, ReleaseType
 from lockflight.policy.analysis.rules import metric_rules
 from lockflight.policy.analysis.servers import longest_delay
 from lockflight.policy.approvals.decisions import separation_unenforced
-from lockflight.policy.approvals.required import baseline_for_tier
 from lockflight.policy.artifacts.rules import artifact_rules
 from lockflight.policy.audit.chain import RULE_KINDS
 from lockflight.policy.changes import bulk
@@ -39,6 +38,7 @@ from lockflight.policy.snapshot import (
     Snapshot,
     TargetPromotions,
 )
+from lockflight.policy.terms.baselines import baseline_for_tier
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights

@@ -11,7 +11,6 @@ from dataclasses import replace
 from typing import TypeVar
 
 from lockflight.api.replacing import MAX_REPLACED, NEVER_REPLACED, KeptField
-from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.environments.waves import promotions_at
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import as_helm_applies
@@ -20,6 +19,7 @@ from lockflight.policy.plans.data_objects import deletes_claims
 from lockflight.policy.plans.immutable import expected_objects, kind_and_name
 from lockflight.policy.plans.one_way import KeptValue, retaining_fields, retaining_volumes, with_kept
 from lockflight.policy.plans.removals import may_lose_pods
+from lockflight.policy.terms.progress import execution_order
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob

@@ -15,7 +15,6 @@ from lockflight.api.deployer import ToolStatus, tool_in
 from lockflight.api.environment_rules import HelmRules
 from lockflight.api.promotion import ComponentStatus, Phase, Promotion, PromotionStatus
 from lockflight.api.release import Release
-from lockflight.policy.approvals.external import authorized_step
 from lockflight.policy.environments.outage import outage_of
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.environments.starting_point import has_withheld_secrets
@@ -25,6 +24,7 @@ from lockflight.policy.records import applied_entry, prepared_entry
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.source.judgment import joined_entries
 from lockflight.policy.terms.plan import Ref, Revision
+from lockflight.policy.terms.progress import authorized_step
 from lockflight.ports.deployer import Rollback
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, UnreachableError
 from lockflight.ports.helm import ApplyOptions, HelmOutcome, HelmResult

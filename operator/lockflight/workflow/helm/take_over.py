@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from lockflight.api.address import namespace_in
 from lockflight.policy.live.facts import is_temporary, ref_of
 from lockflight.policy.live.ownership import created_before, metadata_to_take_over
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.terms.helm_history import is_complete
 from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.status_text import join_names
 from lockflight.ports.helm import HelmJob
 from lockflight.workflow.helm.live_metadata import edit_metadata
 from lockflight.workflow.helm.pruning import objects_that_stay

@@ -15,7 +15,6 @@ from lockflight.api.promotion import Promotion
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.policy.environments.replaced import is_image
 from lockflight.policy.environments.settings import image_registries
-from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.live.canary_objects import is_canary
 from lockflight.policy.live.expected import ExpectedObject, closest_manifests
 from lockflight.policy.live.facts import has_pods, ref_of
@@ -30,6 +29,7 @@ from lockflight.policy.promotion.canaries.following import allowed_images, forei
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.internal_errors import describe_exception
 from lockflight.policy.terms.plan import Ref
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.ports.errors import ConflictError, PortError, RefusedError
 from lockflight.ports.kubernetes import Live
 from lockflight.ports.operator import Severity

@@ -25,11 +25,12 @@ from lockflight.policy.environments.configuration import (
     pending_condition,
 )
 from lockflight.policy.environments.waves import promotion_in
-from lockflight.policy.plans.difference import compare_with_plan, join_names
+from lockflight.policy.plans.difference import compare_with_plan
 from lockflight.policy.plans.values import ValuesSourceError, merge_layers
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Footprint, PlanProblem, short_digest
+from lockflight.policy.terms.status_text import join_names
 from lockflight.ports.errors import PortError
 from lockflight.workflow.gather import live_objects
 from lockflight.workflow.gather.definitions import running_with_definitions

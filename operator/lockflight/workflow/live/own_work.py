@@ -5,18 +5,14 @@ from collections.abc import Sequence
 
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Action, Promotion
-from lockflight.policy.environments.targets import (
-    execution_order,
-    installed_components,
-    removal_has_begun,
-    unfinished_replacements,
-)
+from lockflight.policy.environments.targets import installed_components, removal_has_begun, unfinished_replacements
 from lockflight.policy.environments.waves import promotion_in, promotions_at
 from lockflight.policy.live.expected import ExpectedObject, HelmAction, expected_after, with_shared_objects
 from lockflight.policy.live.manifest_comparison import affects_pods
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.immutable import kind_and_name
 from lockflight.policy.terms.helm_history import is_complete
+from lockflight.policy.terms.progress import execution_order
 from lockflight.policy.tools.handover import revisions_in_effect
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.gather.live_objects import promotions_revising, read_application_revisions

@@ -9,12 +9,12 @@ from contextlib import suppress
 from lockflight.api.common import Manifest
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import ComponentStatus, Promotion
-from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.environments.waves import promotion_in
 from lockflight.policy.live.manifest_comparison import Difference
 from lockflight.policy.snapshot import EffectiveEnvironment
 from lockflight.policy.terms.helm_history import running_revision
 from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.policy.tools.objects import Site
 from lockflight.policy.tools.pins import pin_differences
 from lockflight.ports.errors import PortError

@@ -8,10 +8,10 @@ from lockflight.api.environment_rules import DriftMode
 from lockflight.api.removals import MAX_DETAIL, MAX_NAME, Effect, Removal
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.plans.data_objects import object_name
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.terms.digests import to_pointer
 from lockflight.policy.terms.helm_history import running_revisions
 from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.status_text import join_names
 from lockflight.ports.errors import PortError
 from lockflight.workflow.plans.writers import read_removed_fields
 from lockflight.workflow.runtime.caches import Planned, RemovalCheck

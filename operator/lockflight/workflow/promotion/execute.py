@@ -28,7 +28,7 @@ from lockflight.policy.environments.revisions import (
     rollback_targets,
 )
 from lockflight.policy.environments.starting_point import describe_loss
-from lockflight.policy.environments.targets import obsolete_helm_releases, promoted_application
+from lockflight.policy.environments.targets import obsolete_helm_releases
 from lockflight.policy.environments.waves import next_wave
 from lockflight.policy.live.manifest_comparison import Drift
 from lockflight.policy.plans.data_objects import allowed_deletions
@@ -36,6 +36,7 @@ from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import PlannedComponent, Revision, short_digest
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.ports.deployer import Deployer, Rollback
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmJob, HelmOutcome, HelmResult

@@ -28,7 +28,6 @@ from lockflight.policy.approvals.external import (
     Rows,
     apply_attestations,
     authorize_step,
-    authorized_step,
     cancel_verifications,
     external_verifications,
     external_verifications_passed,
@@ -43,6 +42,7 @@ from lockflight.policy.calendar.windows import zone_name
 from lockflight.policy.promotion.decision import Finish, sign_offs
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.plan import PlannedStep
+from lockflight.policy.terms.progress import authorized_step
 from lockflight.ports.operator import Severity
 from lockflight.workflow.audit import trail
 from lockflight.workflow.gather import gatherer

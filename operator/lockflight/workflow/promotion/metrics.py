@@ -14,7 +14,6 @@ from lockflight.api.common import find, format_duration, parse_duration
 from lockflight.api.freezewindow import FreezeWindow, OnRunning, versions_in_force
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, VerificationStatus
 from lockflight.policy.analysis.measuring import (
-    describe_analysis,
     due_at,
     end_analysis,
     expected_end,
@@ -31,6 +30,7 @@ from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.environments.urgency import goes_ahead_of_verification
 from lockflight.policy.environments.waves import describe_waves, end_waves
 from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.terms.status_text import describe_analysis
 from lockflight.policy.terms.verdicts import format_utc
 from lockflight.ports.operator import Severity
 from lockflight.workflow.analysis.measure import measure_all, next_measurement

@@ -16,7 +16,7 @@ from lockflight.api.common import API_VERSION, duration_field, parse_duration
 from lockflight.api.environment import Environment
 from lockflight.api.promotion import Action, Promotion, PromotionStatus
 from lockflight.api.release import Passage, Release
-from lockflight.policy.analysis.measuring import describe_analysis, end_analysis, expected_end, is_running
+from lockflight.policy.analysis.measuring import end_analysis, expected_end, is_running
 from lockflight.policy.analysis.soak import SoakCheck, soak_analyses, soak_checks
 from lockflight.policy.analysis.subjects import measured_namespace, subjects
 from lockflight.policy.analysis.watch import (
@@ -33,12 +33,13 @@ from lockflight.policy.analysis.watch import (
     without_result,
 )
 from lockflight.policy.environments.replaced import has_taken_over, is_undone
-from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.environments.waves import pause_between_clusters, with_watch_result
 from lockflight.policy.promotion.after_watch import is_recorded, too_late, with_remediation
 from lockflight.policy.promotion.decision import Finish, Wait
 from lockflight.policy.records import blocked_rollback_entry, soak_entry, watch_entry
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
+from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.status_text import describe_analysis
 from lockflight.ports.errors import GoneError, PortError, RefusedError
 from lockflight.ports.operator import Severity
 from lockflight.workflow.analysis.measure import measure_all, next_measurement

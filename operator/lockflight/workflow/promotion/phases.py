@@ -26,7 +26,7 @@ from lockflight.policy.approvals.external import cancel_verifications
 from lockflight.policy.changes.bulk import change_name_in_stack
 from lockflight.policy.changes.override import aborting_freeze
 from lockflight.policy.changes.two_lines import route_of_promotion
-from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
+from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.revisions import next_revision, rollback_revisions
 from lockflight.policy.environments.waves import end_waves
 from lockflight.policy.gates import evaluate_all

@@ -51,9 +51,8 @@ from lockflight.policy.changes.bulk import change_name_in_stack, part_for_stack
 from lockflight.policy.changes.emergency import is_emergency, new_debts
 from lockflight.policy.changes.override import overridden_freezes, override_record
 from lockflight.policy.changes.tickets import with_reading_requested
-from lockflight.policy.environments.clusters import CLUSTER_PROBLEMS
+from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
 from lockflight.policy.environments.settings import emergency_terms
-from lockflight.policy.environments.targets import promoted_application
 from lockflight.policy.environments.urgency import goes_ahead_of_verification
 from lockflight.policy.environments.waves import begin_wave, describe_waves
 from lockflight.policy.gates import evaluate_all
@@ -62,6 +61,7 @@ from lockflight.policy.promotion.decision import Decision, Finish, Start, Wait, 
 from lockflight.policy.provenance.judgment import deployed_artifacts
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, PlanProblem
+from lockflight.policy.terms.progress import promoted_application
 from lockflight.policy.terms.verdicts import NamedVerdict, without_rechecks
 from lockflight.ports.charts import CacheError
 from lockflight.ports.errors import ConflictError, GoneError, NotLeaderError, PortError, RefusedError, UnreachableError

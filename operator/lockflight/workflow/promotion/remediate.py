@@ -11,16 +11,17 @@ from lockflight.api.promotion import Action, ComponentStatus, Phase
 from lockflight.api.running import RunningComponent
 from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
-from lockflight.policy.environments.running import describe_components, is_mixed
-from lockflight.policy.environments.waves import clusters_with_release, describe_waves, end_waves
+from lockflight.policy.environments.running import is_mixed
+from lockflight.policy.environments.waves import describe_waves, end_waves
 from lockflight.policy.environments.way_back import WayBack, way_back
-from lockflight.policy.plans.difference import join_names
 from lockflight.policy.plans.one_way import describe_kept_fields
 from lockflight.policy.promotion.canaries.progress import Goal
 from lockflight.policy.promotion.decision import remediation
 from lockflight.policy.records import rollback_entry
 from lockflight.policy.terms.helm_history import settled_revision
 from lockflight.policy.terms.plan import Plan, Revision, short_digest
+from lockflight.policy.terms.progress import clusters_with_release
+from lockflight.policy.terms.status_text import describe_components, join_names
 from lockflight.ports.errors import RefusedError
 from lockflight.ports.helm import HelmResult
 from lockflight.workflow.audit import trail

@@ -26,9 +26,10 @@ from lockflight.api.release import Release
 from lockflight.api.releasecalendar import ReleaseCalendar
 from lockflight.api.standardchange import StandardChange
 from lockflight.policy.analysis.rules import invalid_queries
-from lockflight.policy.changes.emergency import environments_with_debts, open_debts
+from lockflight.policy.changes.emergency import environments_with_debts
 from lockflight.policy.environments.queue import gates_seen_by_peers
 from lockflight.policy.environments.soak_time import interruptions_of
+from lockflight.policy.terms.debts import open_debts
 
 NAMESPACE = "Namespace"
 """The only key kind that is not a Lockflight kind; its namespace is empty."""

@@ -17,13 +17,13 @@ from lockflight.policy.approvals.conditions import condition_of, enforced_condit
 from lockflight.policy.approvals.required import (
     barred_from_approving,
     barred_from_reviewing,
-    baseline_for_tier,
     freeze_was_edited,
     lacks_submission,
     merge_role_counts,
     rules_needing_approval,
 )
 from lockflight.policy.approvals.train_window import TrainWindow
+from lockflight.policy.terms.baselines import baseline_for_tier
 from tests.unit.policy.builders import (
     EVERYBODY,
     FIVE,

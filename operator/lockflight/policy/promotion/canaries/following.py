@@ -19,7 +19,6 @@ from lockflight.api.promotion import Attestation, Promotion
 from lockflight.policy.approvals.ballot import Ballot
 from lockflight.policy.approvals.decisions import attested_in_role
 from lockflight.policy.changes.emergency import is_emergency
-from lockflight.policy.environments.targets import execution_order
 from lockflight.policy.live.canary_objects import API_VERSIONS, at, is_canary, is_rollout, pod_images
 from lockflight.policy.live.facts import ref_of
 from lockflight.policy.live.manifest_comparison import Difference
@@ -29,6 +28,11 @@ from lockflight.policy.promotion.canaries import flagger, rollouts
 from lockflight.policy.promotion.canaries.progress import Goal, Progress, is_after
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.plan import Plan, Ref
+from lockflight.policy.terms.progress import execution_order
+from lockflight.policy.terms.status_text import describe_canary
+
+describe = describe_canary
+"""Its released name."""
 
 _MAX_MESSAGE_LENGTH: Final = 1024
 
@@ -133,14 +137,6 @@ def _is_open_decision(entry: Attestation, canary: CanaryStatus) -> bool:
 def strongest(decisions: Sequence[Attestation]) -> Attestation | None:
     """The decision that counts: to abort, else to skip, else to resume."""
     return min(decisions, key=lambda entry: (entry.result != "Failed", not entry.skip), default=None)
-
-
-def describe(canary: CanaryStatus) -> str:
-    """Where a canary is, on one line."""
-    skipped = "analysis skipped" if canary.skipped else ""
-    skipped = f"analysis skipped by {canary.skipped_by}" if canary.skipped_by else skipped
-    position = "" if canary.state is CanaryState.COMPLETED else canary.position
-    return "; ".join(filter(None, (position, skipped, canary.message)))
 
 
 def allowed_images(promotion: Promotion, others: Iterable[Promotion], spec: EnvironmentSpec) -> frozenset[str] | None:

@@ -1,0 +1,36 @@
+"""The baseline of a tier, and the inherited rules that status commands need without merging all others."""
+
+from collections.abc import Iterable
+
+from lockflight.api.common import Ref, Tier, parse_duration
+from lockflight.api.environment import Environment, EnvironmentSpec
+
+
+def baseline_for_tier(baselines: Iterable[Environment], tier: Tier) -> Environment | None:
+    """The oldest baseline of a tier, if any."""
+    return min((b for b in baselines if b.spec.tier is tier), key=_age, default=None)
+
+
+def _age(environment: Environment) -> tuple[str, str]:
+    created = environment.metadata.creation_timestamp
+    return (created.isoformat() if created else "", environment.metadata.name)
+
+
+def merge_soak(own: EnvironmentSpec, base: EnvironmentSpec | None) -> str:
+    """The longer soak of an environment and its baseline."""
+    return max(filter(None, (own.soak, base.soak if base else None)), key=parse_duration, default="0s")
+
+
+def merge_calendar(own: EnvironmentSpec, base: EnvironmentSpec | None) -> Ref | None:
+    """The calendar that the baseline names, else the environment's own."""
+    return (base.calendar_ref if base else None) or own.calendar_ref
+
+
+def names_calendar(baseline: Environment | None) -> bool:
+    """Whether the baseline names the calendar, so that one with the same name in the stack is ignored."""
+    return baseline is not None and baseline.spec.calendar_ref is not None
+
+
+def calendar_namespaces(stack: str, root: str, *, only_root: bool) -> tuple[str, ...]:
+    """The namespaces in which the calendar of an environment may be, in search order."""
+    return (root,) if only_root else tuple(dict.fromkeys((stack, root)))

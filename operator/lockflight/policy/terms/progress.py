@@ -1,0 +1,77 @@
+"""How far a promotion has come, according to its status."""
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from lockflight.api.analysis import AnalysisState, WatchStatus
+from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus, StepStatus, WaveStatus
+
+DONE_WAVE_STATES: Final = ("Deployed", "Unchanged")
+PARTLY_REMOVED: Final = "PartlyRemoved"
+
+
+def promoted_application(promotion: Promotion) -> str:
+    """The application that a promotion changes, even if its Release was deleted."""
+    rows = promotion.status.components
+    # Promotions without status.application always named Helm releases <application>-<component>.
+    return promotion.status.application or (rows[0].helm_release.removesuffix(f"-{rows[0].name}") if rows else "")
+
+
+def execution_order(promotion: Promotion) -> tuple[datetime, str]:
+    """Sort key: when the promotion started to change the target, then its name."""
+    return execution_start(promotion), promotion.metadata.name
+
+
+def execution_start(promotion: Promotion) -> datetime:
+    """When it started to change the target; the latest possible time if it has not."""
+    execution = promotion.status.execution
+    return execution.started_at if execution else datetime.max.replace(tzinfo=UTC)
+
+
+def has_left_changes(promotion: Promotion) -> bool:
+    """Whether a promotion has begun to change its target, and has not taken that back."""
+    status = promotion.status
+    if status.execution is None or status.phase is Phase.ROLLED_BACK or promotion.spec.left_in:
+        return False
+    if any(wave.state == "Deployed" for wave in status.waves) or promotion.spec.action is Action.REMOVE:
+        return True
+    if status.execution.remediation in ("Rollback", "Uninstall"):
+        # A back-out can fail.
+        return any(component.state in ("Deployed", "Failed", "Aborted") for component in status.components)
+    return status.execution.remediation != "None"
+
+
+def clusters_with_release(waves: Iterable[WaveStatus]) -> tuple[str, ...]:
+    """The clusters in which the promotion, or one before it, has deployed the release."""
+    return tuple(wave.cluster for wave in waves if wave.state in DONE_WAVE_STATES)
+
+
+def is_in_all_clusters(status: PromotionStatus) -> bool:
+    """Whether no cluster is left."""
+    return len(clusters_with_release(status.waves)) == len(status.waves)
+
+
+def failed_watch(promotion: Promotion) -> WatchStatus | None:
+    """The watch period of a promotion, if the release was unhealthy in it."""
+    watch = promotion.status.watch
+    return watch if watch is not None and watch.state is AnalysisState.FAILED else None
+
+
+def authorized_step(rows: Sequence[StepStatus]) -> StepStatus | None:
+    """The step that may be carried out now."""
+    return next((row for row in rows if row.state == "Authorized"), None)
+
+
+@dataclass(frozen=True, slots=True)
+class RunningPeriod:
+    """A period in which the release ran; ``until`` is None if it is still running."""
+
+    since: datetime
+    until: datetime | None = None
+
+    @property
+    def length(self) -> timedelta | None:
+        """How long it lasted; None if it is still running."""
+        return self.until - self.since if self.until is not None else None

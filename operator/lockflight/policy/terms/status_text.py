@@ -1,0 +1,58 @@
+"""Parts of a status in words, for both the messages of the operator and the commands that show them."""
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from lockflight.api.analysis import Analysis
+from lockflight.api.canaries import CanaryState, CanaryStatus
+from lockflight.api.coverage import Coverage
+from lockflight.api.running import RunningComponent
+
+_WITHOUT_REFERENCE: Final = {
+    "First": " (a first deployment has nothing to compare with)",
+    "Missing": " (there is no value from before the deployment)",
+    "Zero": " (0 before the deployment, which needs a tolerance to compare with)",
+}
+
+
+def join_names(names: Iterable[str], limit: int = 12) -> str:
+    """The first ``limit`` names without duplicates, and how many more there are."""
+    unique = list(dict.fromkeys(names))
+    unlisted = f" and {len(unique) - limit} more" if len(unique) > limit else ""
+    return ", ".join(unique[:limit]) + unlisted
+
+
+def describe_analysis(analysis: Analysis) -> str:
+    """Its name, its cluster, and its message."""
+    return f"{analysis.name}{f' in {analysis.cluster}' if analysis.cluster else ''}: {analysis.message}"
+
+
+def describe_limits(analysis: Analysis) -> str:
+    """The healthy values, such as ``at most 0.01``."""
+    parts = [f"{words} {limit}" for words, limit in (("at least", analysis.min), ("at most", analysis.max)) if limit]
+    text, reference = " and ".join(parts), analysis.reference
+    if reference is not None and reference.state == "Measured":
+        return f"{text} ({reference.value} before the deployment)"
+    return text + (_WITHOUT_REFERENCE.get(reference.state, "") if reference else "")
+
+
+def describe_versions(covers: Coverage) -> str:
+    """Such as ``1.2.0, 1.1.0 (since 1.0.0)``."""
+    shown, more = covers.versions[:10], len(covers.versions[10:]) + covers.more_versions
+    # A version that runs in one place is still brought to another that is further behind.
+    bases = [version for version in covers.since if version not in covers.versions] or covers.since
+    since = f"since {', '.join(bases)}" if bases else "nothing ran there before"
+    return f"{', '.join(shown)}{f' and {more} more' if more else ''} ({since})"
+
+
+def describe_components(components: Sequence[RunningComponent]) -> str:
+    """The version of each component."""
+    return ", ".join(f"{each.helm_release} {each.version}" for each in components)
+
+
+def describe_canary(canary: CanaryStatus) -> str:
+    """Where a canary is, on one line."""
+    skipped = "analysis skipped" if canary.skipped else ""
+    skipped = f"analysis skipped by {canary.skipped_by}" if canary.skipped_by else skipped
+    position = "" if canary.state is CanaryState.COMPLETED else canary.position
+    return "; ".join(filter(None, (position, skipped, canary.message)))
