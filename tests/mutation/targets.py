@@ -13,6 +13,7 @@ MODULES = (
     "calendar/boarding.py",
     "changes/adverse.py",
     "changes/authorization.py",
+    "changes/counted.py",
     "changes/emergency.py",
     "changes/hotfix.py",
     "changes/override.py",

@@ -19,8 +19,8 @@ from lockflight.api.reasons import STANDARD_PATTERN
 from lockflight.api.removals import recorded_options
 from lockflight.insight.recorded_fates import LOCKFLIGHT, RecordedFates, name_in
 from lockflight.policy.analysis.watch import is_inconclusive
-from lockflight.policy.changes.authorization import approvals_in_status, standing_approvals
-from lockflight.policy.changes.authorization import decider as decider
+from lockflight.policy.changes.counted import approvals_in_status, standing_approvals
+from lockflight.policy.changes.counted import decider as decider
 from lockflight.policy.changes.removal_words import removal_noun
 from lockflight.policy.environments.fates import Fate
 

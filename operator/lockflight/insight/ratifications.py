@@ -7,10 +7,11 @@ from lockflight.api.auditrecord import AuditAction, AuditRecord, AuditRecordSpec
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.insight.population import approvals_of_start, decider, describe_approval
-from lockflight.policy.changes.ratifications import NOT_COUNTED, UsedEmergency, ratifying_roles
 from lockflight.policy.changes.ratifications import RATIFIED as RATIFIED
 from lockflight.policy.changes.ratifications import REFUSED as REFUSED
+from lockflight.policy.changes.ratifications import UsedEmergency, ratifying_roles
 from lockflight.policy.changes.ratifications import decision_words as decision_words
+from lockflight.policy.changes.ratifications import describe_decision as describe_decision
 
 _CHOICES: Final = {
     AuditAction.APPROVED: "Approved",
@@ -26,13 +27,6 @@ def _standing(decisions: Iterable[tuple[_Entry, str]], word: str) -> tuple[str, 
     """Who has this as their last decision in a role."""
     last = {(decider(entry), entry.get("role")): (entry, said) for entry, said in decisions}
     return tuple(describe_approval(entry) for entry, said in last.values() if said == word)
-
-
-def describe_decision(word: str, who: str) -> str:
-    """Such as "Ratified by alice"."""
-    if word == NOT_COUNTED:
-        return f"Ratification by {who} not counted"
-    return f"Ratification refused by {who}" if word == REFUSED else f"{word} by {who}"
 
 
 def ratifiers(change: ChangeRequest) -> tuple[str, ...]:

@@ -25,15 +25,10 @@ from lockflight.policy.approvals.required import (
     editors_of,
     same_person,
 )
-from lockflight.policy.changes.asked import why_approval_is_useless
+from lockflight.policy.changes.asked import roles_asked, roles_for_next_start, roles_required, why_approval_is_useless
+from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import APPROVER, emergency_approvers, owes_ratification
-from lockflight.policy.changes.lifecycle import (
-    DecisionRequest,
-    roles_asked,
-    roles_for_next_start,
-    roles_required,
-)
-from lockflight.policy.changes.lifecycle import actual_outcome as actual_outcome
+from lockflight.policy.changes.outcome import actual_outcome as actual_outcome
 from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.environments.fates import Fate
 from lockflight.policy.snapshot import EffectiveEnvironment

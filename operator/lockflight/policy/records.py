@@ -25,10 +25,11 @@ from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.artifacts.listing import artifacts_of_start
 from lockflight.policy.audit.chain import AuditEntry, rules_in_force
 from lockflight.policy.audit.deliveries import course_facts, origin_facts
-from lockflight.policy.changes.authorization import counted_approvals
 from lockflight.policy.changes.automatic import higher_version_promoted
 from lockflight.policy.changes.bulk import change_name_in_stack
+from lockflight.policy.changes.counted import counted_approvals
 from lockflight.policy.changes.tickets import current_ticket
+from lockflight.policy.changes.unauthorized import change_application as change_application
 from lockflight.policy.custody.facts import custody_facts
 from lockflight.policy.environments.revisions import with_restored_images
 from lockflight.policy.scans.judgment import relied_on, started_at
@@ -346,11 +347,6 @@ def _change_system_facts(change: ChangeRequest) -> dict[str, Any]:
 def activity_was_started(change: ChangeRequest) -> bool:
     """Whether it is an activity that has been carried out, or may be right now."""
     return change.spec.activity is not None and change.status.phase in _CARRIED_OUT
-
-
-def change_application(change: ChangeRequest) -> str:
-    """The application that was modified without permission; empty for other changes."""
-    return change.spec.unauthorized.application if change.spec.unauthorized else ""
 
 
 def _end(change: ChangeRequest) -> str:

@@ -19,7 +19,7 @@ from lockflight.operations.decisions import MAX_COMMENT as MAX_COMMENT
 from lockflight.operations.decisions import Decider, Vote, is_repeated, require_unchanged
 from lockflight.operations.errors import InputError
 from lockflight.operations.matters import APPROVALS, APPROVED, REJECTED, WITHDRAWN, Decidable, Matter, release_name
-from lockflight.policy.changes.lifecycle import DecisionRequest
+from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.ports.errors import GoneError, RefusedError
 from lockflight.web.session import PageSession
 from lockflight.web.visit import Visit

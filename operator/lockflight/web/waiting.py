@@ -13,8 +13,9 @@ from lockflight.insight.views.change import subject
 from lockflight.insight.views.rule import rule_title
 from lockflight.operations.agenda import rules_of
 from lockflight.operations.matters import APPROVALS, Matter, asked_to_approve_rule
+from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_sign_off
+from lockflight.policy.changes.lifecycle import asked_to_approve, asked_to_sign_off
 from lockflight.policy.terms.rights import APPROVE, SIGN_OFF
 from lockflight.web.person import Right
 from lockflight.web.readable import ReadableObjects

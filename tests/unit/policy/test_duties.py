@@ -9,7 +9,7 @@ from lockflight.api.common import RoleCount
 from lockflight.insight.population import approvers
 from lockflight.policy.approvals.ballot import Authority
 from lockflight.policy.audit.chain import AuditEntry, attributed, genesis, hash_of, next_record
-from lockflight.policy.changes.lifecycle import DecisionRequest
+from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.terms.persons import BUILT_IN, Persons
 from lockflight.policy.terms.rights import AssumedRights, Rights
 from tests.names import CAB, DEVELOPER, SAM, SETTINGS, STS

@@ -9,7 +9,8 @@ from lockflight.api import reasons
 from lockflight.api.change_records import Submission
 from lockflight.api.changerequest import Approval, ChangePhase
 from lockflight.api.promotion import Outcome
-from lockflight.policy.changes.lifecycle import APPROVE, DecisionRequest
+from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.changes.lifecycle import APPROVE
 from lockflight.policy.terms.plan import HelmStatus, PlanProblem
 from tests.unit.policy.builders import (
     FIVE,

@@ -19,9 +19,10 @@ from lockflight.insight.population import (
     describe_approval,
     without_ticket,
 )
-from lockflight.insight.ratifications import Ratifications, describe_decision
+from lockflight.insight.ratifications import Ratifications
 from lockflight.policy.approvals.replaced import describe_replacement
 from lockflight.policy.audit.chain import Finding, Flaw, Head
+from lockflight.policy.changes.ratifications import describe_decision
 from lockflight.policy.record_comparison import (
     ALL,
     ActualState,

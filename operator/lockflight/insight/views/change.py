@@ -14,7 +14,7 @@ from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.history import ChangeHistory
 from lockflight.api.promotion import GateStatus, Outcome, Phase, PlanStatus, Promotion
 from lockflight.api.release import Release
-from lockflight.insight.ratifications import decision_words, describe_decision
+from lockflight.insight.ratifications import decision_words
 from lockflight.insight.views.drift import drift_in, drift_lines
 from lockflight.insight.views.immutable import describe_immutable
 from lockflight.insight.views.measurements import Series, dump_series, series_of_release, summary_of
@@ -28,15 +28,16 @@ from lockflight.policy.changes.answers import answers_to
 from lockflight.policy.changes.bulk import with_all_targets
 from lockflight.policy.changes.obstacles import describe_closed_gates
 from lockflight.policy.changes.past import decision_events, in_order
+from lockflight.policy.changes.ratifications import describe_decision
 from lockflight.policy.changes.removal_words import removal_effects, removal_verb
 from lockflight.policy.changes.removals import data_losses, removal_notes
 from lockflight.policy.changes.review import stated_security_impact
 from lockflight.policy.changes.route_status import route_rows
 from lockflight.policy.changes.story import describe_strategy, story_of
 from lockflight.policy.changes.tickets import relayed_from, shown_ticket
+from lockflight.policy.changes.unauthorized import change_application
 from lockflight.policy.custody.line import custody_rows
 from lockflight.policy.plans.whole_difference import WholeChange, WholeDifference, unpack
-from lockflight.policy.records import change_application
 from lockflight.policy.scans.summary import scan_rows
 from lockflight.policy.terms.git_links import without_login
 from lockflight.policy.terms.persons import BUILT_IN, Persons, persons_of

@@ -14,11 +14,12 @@ from lockflight.api.reasons import STALLED
 from lockflight.insight.documents.coverage import covered_table
 from lockflight.insight.documents.model import Document, Section, document, section, table
 from lockflight.insight.population import decider
-from lockflight.insight.ratifications import decision_words, describe_decision
+from lockflight.insight.ratifications import decision_words
 from lockflight.insight.views.agenda import Agenda, Rule, is_to_decide, rule_name
 from lockflight.insight.views.rule import rejection_of
 from lockflight.policy.approvals.conditions import condition_of, remark_of
 from lockflight.policy.changes.asked import roles_required
+from lockflight.policy.changes.ratifications import describe_decision
 
 _STATES: Final = {
     ChangePhase.NEW: "raised",

@@ -8,8 +8,9 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Final
 
-from lockflight.api.changerequest import ChangeRequest, ChangeRequestStatus
-from lockflight.api.common import RoleCount
+from lockflight.api import reasons
+from lockflight.api.changerequest import ChangePhase, ChangeRequest, ChangeRequestStatus
+from lockflight.api.common import RoleCount, find
 from lockflight.api.governance import RuleStatus
 from lockflight.api.standardchange import StandardChangeStatus
 
@@ -58,3 +59,11 @@ def missing_approvals(summary: str | None) -> Iterator[tuple[int, str]]:
     for progress, need, role in _OLDER_SUMMARY.findall(summary or ""):
         if int(progress) < int(need):
             yield int(need) - int(progress), role
+
+
+def roles_for_next_start(change: ChangeRequest) -> frozenset[str]:
+    """The roles that are asked because a change in implementation is no longer approved, and not to ratify it."""
+    status, approved = change.status, find(change.status.conditions, reasons.APPROVED)
+    if status.phase is not ChangePhase.IMPLEMENT or (approved is not None and approved.status == "True"):
+        return frozenset()
+    return frozenset(need.role for need in roles_asked(status)) & {need.role for need in roles_required(status)}

@@ -1,20 +1,19 @@
 """States once, when all gates are open, what permits a start. Nothing else works that out again."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
-from typing import Any
 
 from lockflight.api import reasons
-from lockflight.api.authorization import Authorization, CountedApproval, PassedFreeze
-from lockflight.api.changerequest import Approval, ChangeRequest
-from lockflight.api.common import ChangeType
+from lockflight.api.authorization import Authorization, PassedFreeze
+from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.promotion import Outcome
-from lockflight.policy.approvals.conditions import condition_of
-from lockflight.policy.approvals.required import same_person
-from lockflight.policy.audit.chain import PERSON, REPRESENTED_PERSON
 from lockflight.policy.calendar.freezes import freeze_key, freezes_for_target
 from lockflight.policy.calendar.times import InvalidTime
-from lockflight.policy.changes.emergency import emergency_approvers, may_skip_metrics
+from lockflight.policy.changes.counted import approvals_in_status as approvals_in_status
+from lockflight.policy.changes.counted import counted_approvals as counted_approvals
+from lockflight.policy.changes.counted import decider as decider
+from lockflight.policy.changes.counted import standing_approvals as standing_approvals
+from lockflight.policy.changes.emergency import may_skip_metrics
 from lockflight.policy.changes.override import (
     active_freezes,
     freeze_exempts,
@@ -24,7 +23,6 @@ from lockflight.policy.changes.override import (
 )
 from lockflight.policy.environments.urgency import terms_of_promotion
 from lockflight.policy.snapshot import Snapshot
-from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.verdicts import NamedVerdict
 
 
@@ -65,40 +63,6 @@ def approvals_of_change(verdicts: Iterable[NamedVerdict]) -> tuple[int, ...]:
     return next((each.verdict.approvals for each in verdicts if each.gate == reasons.CHANGE_CONTROL), ())
 
 
-def counted_approvals(change: ChangeRequest, indexes: Iterable[int]) -> tuple[CountedApproval, ...]:
-    """Return the approvals of the change at these indexes, oldest first."""
-    entries = {index: change.status.approvals[index] for index in sorted(indexes)}
-    confirmers = {
-        (earlier, entry.role): _person(entry)
-        for index, entry in entries.items()
-        for earlier in entry.confirms or ()
-        if earlier < index
-    }
-
-    def counted(index: int, entry: Approval) -> CountedApproval:
-        # Whoever confirms their own condition replaces the approval that has it.
-        own = (
-            n for n in entry.confirms or () if 0 <= n < index and _person(change.status.approvals[n]) == _person(entry)
-        )
-        source = index if condition_of(entry) else next(own, index)
-        condition = condition_of(change.status.approvals[source])
-        return CountedApproval(
-            index=index,
-            role=entry.role,
-            by=entry.by or "",
-            on_behalf_of=entry.on_behalf_of,
-            ticket=entry.ticket,
-            condition=condition,
-            confirmed_by=confirmers.get((source, entry.role)) if condition else None,
-        )
-
-    return tuple(counted(index, entry) for index, entry in entries.items())
-
-
-def _person(entry: Approval) -> str:
-    return entry.on_behalf_of or entry.by or ""
-
-
 def _approvals_of_deployment(s: Snapshot, change: ChangeRequest) -> tuple[int, ...] | None:
     """The approvals of the deployment that a back-out reverts; None if an older operator started that."""
     environment = s.promotion.spec.environment_ref.name
@@ -124,41 +88,3 @@ def _passed_freezes(s: Snapshot, now: datetime) -> Iterator[PassedFreeze]:
             yield PassedFreeze(freeze=freeze_key(freeze))
         elif (override := freeze_override(s, freeze, now)) and override.granted and override.count:
             yield PassedFreeze(freeze=freeze_key(freeze), overridden_by=override.count.counted)
-
-
-def approvals_in_status(change: ChangeRequest) -> Sequence[Mapping[str, Any]]:
-    """The approvals that counted when the change was used, or else those that count now."""
-    status = change.status
-    sealed = {*(index for use in status.used_by for index in use.approvals or ()), *(status.counted_approvals or ())}
-    if sealed:
-        return [each.dump() for each in counted_approvals(change, sealed)]
-    uncounted = {each.index for each in status.uncounted_approvals or ()}
-    roles = {need.role for need in status.required_approvals or ()} or {entry.role for entry in status.approvals}
-    entries = [{**entry.dump(), "index": index} for index, entry in enumerate(status.approvals)]
-    current = {"generation": change.metadata.generation, "planDigest": status.plan_digest, "approvals": entries}
-    standing = [
-        each for each in standing_approvals(current) if each["index"] not in uncounted and each["role"] in roles
-    ]
-    # Where one board approves and ratifies, only the time tells them apart.
-    started_it = emergency_approvers(change) if change.spec.type is ChangeType.EMERGENCY else None
-    if not started_it:
-        return standing
-    return [each for each in standing if same_person(each.get("onBehalfOf") or each["by"]) in started_it]
-
-
-def standing_approvals(change: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    last_decisions = {(decider(entry), str(entry.get("role"))): entry for entry in change.get("approvals") or ()}
-    return [
-        entry
-        for entry in last_decisions.values()
-        if entry.get("decision") == "Approved"
-        and change.get("planDigest") in (None, entry.get("planDigest"))
-        and (change.get("generation") is None or entry.get("generation") in (None, change["generation"]))
-    ]
-
-
-def decider(entry: Mapping[str, Any]) -> str:
-    """The ID of the person whose decision an entry is: as it was recorded, or else by the built-in forms of names."""
-    name, fact = (entry["onBehalfOf"], REPRESENTED_PERSON) if entry.get("onBehalfOf") else (entry.get("by"), PERSON)
-    identity = BUILT_IN.identify(str(name))
-    return str(entry.get(fact) or (identity.id if identity.is_person else name))

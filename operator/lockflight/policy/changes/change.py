@@ -49,13 +49,8 @@ from lockflight.policy.changes.emergency import (
     owes_ratification,
 )
 from lockflight.policy.changes.hotfix import hotfix_approvals
-from lockflight.policy.changes.lifecycle import (
-    ChangeState,
-    actual_outcome,
-    change_state,
-    missing_statements,
-    roles_required,
-)
+from lockflight.policy.changes.lifecycle import ChangeState, change_state, missing_statements, roles_required
+from lockflight.policy.changes.outcome import actual_outcome
 from lockflight.policy.changes.override import override_approvals
 from lockflight.policy.changes.review import owes_security_impact, reviewing_role
 from lockflight.policy.changes.risk import change_base, declared_risk, effective_risk, highest_risk

@@ -24,18 +24,17 @@ from lockflight.policy.approvals.decisions import reviews, sign_offs
 from lockflight.policy.approvals.required import (
     Count,
     barred_from_approving,
-    is_among,
     lacks_submission,
     same_person,
-    why_barred,
 )
 from lockflight.policy.calendar.times import local_or_utc
 from lockflight.policy.changes.asked import decide_by
 from lockflight.policy.changes.asked import missing_approvals as missing_approvals
 from lockflight.policy.changes.asked import roles_asked as roles_asked
+from lockflight.policy.changes.asked import roles_for_next_start as roles_for_next_start
 from lockflight.policy.changes.asked import roles_required as roles_required
 from lockflight.policy.changes.back_out import back_out_until, uses_with_setbacks
-from lockflight.policy.changes.bulk import with_all_targets
+from lockflight.policy.changes.decision_request import DecisionRequest as DecisionRequest
 from lockflight.policy.changes.emergency import (
     APPROVER,
     acceptance,
@@ -44,6 +43,7 @@ from lockflight.policy.changes.emergency import (
     overdue_debts,
     owes_ratification,
 )
+from lockflight.policy.changes.outcome import outcome_of_uses as outcome_of_uses
 from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.risk import activity_in_progress, security_impact_advice
 from lockflight.policy.changes.strategies import Reversal, advised_strategy, refuse_strategy
@@ -434,28 +434,6 @@ def _describe_cover(until: datetime | None, zone_name: str | None) -> str:
     return f"; covers a rollback until {local_or_utc(until, zone_name)}, or until it is reviewed"
 
 
-def actual_outcome(change: ChangeRequest) -> ReviewOutcome:
-    """How the change went, by what the operator has recorded. It closes no other change as Successful."""
-    uses = change.status.used_by
-    if not uses or change.spec.unauthorized is not None:
-        return ReviewOutcome.SUCCESSFUL
-    finished = {use.environment for use in uses if use.finished}
-    return outcome_of_uses(uses, is_complete=finished.issuperset(with_all_targets(change).spec.environments))
-
-
-def outcome_of_uses(uses: Sequence[Use], *, is_complete: bool) -> ReviewOutcome:
-    """How a change went, whatever people say. ``is_complete``: it has succeeded in all its environments."""
-    # Where nothing else was deployed, the rollback is what the change is for.
-    deployed = {use.environment for use in uses if not use.rollback}
-    back_outs = [use for use in uses if use.rollback and use.environment in deployed]
-    if any(use.finished for use in back_outs):
-        return ReviewOutcome.BACKED_OUT
-    if back_outs or not is_complete or any(use.failed_later for use in uses):
-        return ReviewOutcome.FAILED
-    has_doubts = any(use.unwatched or use.replaced_by_hand for use in uses)
-    return ReviewOutcome.WITH_ISSUES if has_doubts else ReviewOutcome.SUCCESSFUL
-
-
 def _setbacks(uses: Sequence[Use]) -> Iterator[str]:
     """Where the release failed its watch period or had to be rolled back under this change."""
     deployed = dict.fromkeys(use.environment for use in uses if not use.rollback)
@@ -536,30 +514,6 @@ def _in_review(
     return ChangeState(ChangePhase.REVIEW, reason, message, until, approved=approved)
 
 
-@dataclass(frozen=True, slots=True)
-class DecisionRequest:
-    """A role that is asked to decide."""
-
-    role: str
-    verb: str
-    """The permission that it takes: ``approve`` or ``sign-off``."""
-    missing: int
-    barred: Mapping[str, str]
-    """People who may not decide here, by ``same_person``, with the reason."""
-    decided: frozenset[str]
-    """People who decided in this role already, by ``same_person``."""
-    by: datetime | None = None
-    """When the decision is too late."""
-
-    def excludes(self, person: str, persons: Persons = BUILT_IN) -> str | None:
-        """Why the person is not asked; None if nothing but missing rights can be in the way."""
-        if refusal := persons.identify(person).refusal:
-            return refusal
-        if reason := why_barred(person, self.barred, persons):
-            return f"you are {reason}"
-        return "you have decided already" if is_among(person, self.decided, persons) else None
-
-
 def asked_to_approve(change: ChangeRequest, release: Release | None) -> Iterator[DecisionRequest]:
     """The roles whose approval the change still needs. None while there is no plan to approve."""
     status = change.status
@@ -591,14 +545,6 @@ def _who_has_decided(change: ChangeRequest) -> list[tuple[str, str]]:
         for key, (index, entry) in latest.items()
         if entry.decision != "Withdrawn" and index not in uncounted and (entry.generation, entry.plan_digest) == current
     ]
-
-
-def roles_for_next_start(change: ChangeRequest) -> frozenset[str]:
-    """The roles that are asked because a change in implementation is no longer approved, and not to ratify it."""
-    status, approved = change.status, find(change.status.conditions, reasons.APPROVED)
-    if status.phase is not ChangePhase.IMPLEMENT or (approved is not None and approved.status == "True"):
-        return frozenset()
-    return frozenset(need.role for need in roles_asked(status)) & {need.role for need in roles_required(status)}
 
 
 def asked_to_confirm(change: ChangeRequest, release: Release | None) -> Iterator[DecisionRequest]:

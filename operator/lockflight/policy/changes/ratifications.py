@@ -10,7 +10,7 @@ from typing import Any, Final
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.common import ChangeType
 from lockflight.api.environment_rules import RATIFICATION
-from lockflight.policy.changes.authorization import approvals_in_status, decider
+from lockflight.policy.changes.counted import approvals_in_status, decider
 
 RATIFIED: Final = "Ratified"
 WITHDRAWN: Final = "Ratification withdrawn"
@@ -83,3 +83,10 @@ def ratifying_roles(debts: Iterable[_Entry]) -> frozenset[str]:
     """The roles that have to ratify, according to the debts of a change."""
     owed = (debt for debt in debts if debt.get("gate") == RATIFICATION)
     return frozenset(need["role"] for debt in owed for need in debt.get("approvals") or ())
+
+
+def describe_decision(word: str, who: str) -> str:
+    """Such as "Ratified by alice"."""
+    if word == NOT_COUNTED:
+        return f"Ratification by {who} not counted"
+    return f"Ratification refused by {who}" if word == REFUSED else f"{word} by {who}"

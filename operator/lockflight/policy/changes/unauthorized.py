@@ -170,3 +170,8 @@ def record_is_full(record: ChangeRequest) -> bool:
 
 def _key(row: FindingStatus) -> tuple[str, str, str | None, str]:
     return row.object, legacy.translate_finding(row.what), row.changed_by, row.revision
+
+
+def change_application(change: ChangeRequest) -> str:
+    """The application that was modified without permission; empty for other changes."""
+    return change.spec.unauthorized.application if change.spec.unauthorized else ""

@@ -25,14 +25,9 @@ from lockflight.policy.calendar.meetings import Meeting
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.asked import decide_by
 from lockflight.policy.changes.back_out import back_out_until
+from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import (
-    DecisionRequest,
-    asked_to_approve,
-    asked_to_confirm,
-    asked_to_sign_off,
-    roles_asked,
-)
+from lockflight.policy.changes.lifecycle import asked_to_approve, asked_to_confirm, asked_to_sign_off, roles_asked
 from lockflight.policy.changes.obstacles import HEADING, describe_closed_gates
 from lockflight.policy.changes.removals import data_losses
 from lockflight.policy.changes.review import review_command_for

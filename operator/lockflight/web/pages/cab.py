@@ -24,8 +24,9 @@ from lockflight.operations.agenda import read_agenda, read_histories
 from lockflight.policy.calendar.meetings import Meeting, meetings
 from lockflight.policy.calendar.times import InvalidTime, read_day
 from lockflight.policy.changes.answers import standing_deferrals
+from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve
+from lockflight.policy.changes.lifecycle import asked_to_approve
 from lockflight.policy.terms.debts import open_debts
 from lockflight.policy.terms.rights import APPROVE
 from lockflight.ports.errors import PortError, RefusedError

@@ -25,8 +25,9 @@ from lockflight.insight.views.drift import FINDING_HEADERS, drift_lines, finding
 from lockflight.operations.agenda import read_histories
 from lockflight.operations.matters import APPROVALS, REVIEW, SETBACKS, Matter, actual_outcome, offered_outcomes
 from lockflight.policy.changes.answers import rejecting_entry
+from lockflight.policy.changes.decision_request import DecisionRequest
 from lockflight.policy.changes.emergency import owes_ratification
-from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_approve, asked_to_confirm
+from lockflight.policy.changes.lifecycle import asked_to_approve, asked_to_confirm
 from lockflight.policy.changes.review import owes_security_impact, review_command_for
 from lockflight.policy.terms.debts import open_debts
 from lockflight.web import decisions, offers

@@ -21,7 +21,8 @@ from lockflight.operations.matters import SIGN_OFFS
 from lockflight.policy.approvals.evidence import evidence_failed_by
 from lockflight.policy.approvals.failures import replaced_failures
 from lockflight.policy.changes.automatic import higher_version_promoted
-from lockflight.policy.changes.lifecycle import DecisionRequest, asked_to_sign_off
+from lockflight.policy.changes.decision_request import DecisionRequest
+from lockflight.policy.changes.lifecycle import asked_to_sign_off
 from lockflight.policy.changes.route_status import describe_route, route_warnings, takes_train
 from lockflight.policy.environments.settings import hold_in_force
 from lockflight.policy.environments.upstream import upstream_environments

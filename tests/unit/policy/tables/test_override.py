@@ -8,7 +8,8 @@ from lockflight.api import reasons
 from lockflight.api.ballots import UncountedDecision
 from lockflight.api.changerequest import ChangePhase
 from lockflight.policy.changes import override
-from lockflight.policy.changes.authorization import approvals_in_status, authorization, counted_approvals, decider
+from lockflight.policy.changes.authorization import authorization
+from lockflight.policy.changes.counted import approvals_in_status, counted_approvals, decider
 from lockflight.policy.gates import evaluate
 from lockflight.policy.terms.verdicts import NamedVerdict, passed
 from tests.unit.policy.builders import (

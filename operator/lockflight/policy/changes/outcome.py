@@ -1,0 +1,29 @@
+"""How a change went, according to its recorded uses."""
+
+from collections.abc import Sequence
+
+from lockflight.api.change_records import ReviewOutcome
+from lockflight.api.changerequest import ChangeRequest, Use
+from lockflight.policy.changes.bulk import with_all_targets
+
+
+def actual_outcome(change: ChangeRequest) -> ReviewOutcome:
+    """How the change went, by what the operator has recorded. It closes no other change as Successful."""
+    uses = change.status.used_by
+    if not uses or change.spec.unauthorized is not None:
+        return ReviewOutcome.SUCCESSFUL
+    finished = {use.environment for use in uses if use.finished}
+    return outcome_of_uses(uses, is_complete=finished.issuperset(with_all_targets(change).spec.environments))
+
+
+def outcome_of_uses(uses: Sequence[Use], *, is_complete: bool) -> ReviewOutcome:
+    """How a change went, whatever people say. ``is_complete``: it has succeeded in all its environments."""
+    # Where nothing else was deployed, the rollback is what the change is for.
+    deployed = {use.environment for use in uses if not use.rollback}
+    back_outs = [use for use in uses if use.rollback and use.environment in deployed]
+    if any(use.finished for use in back_outs):
+        return ReviewOutcome.BACKED_OUT
+    if back_outs or not is_complete or any(use.failed_later for use in uses):
+        return ReviewOutcome.FAILED
+    has_doubts = any(use.unwatched or use.replaced_by_hand for use in uses)
+    return ReviewOutcome.WITH_ISSUES if has_doubts else ReviewOutcome.SUCCESSFUL
