@@ -289,6 +289,14 @@ spec:
                       maxLength: 53
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
+                    releaseNames:
+                      additionalProperties:
+                        maxLength: 53
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                      description: By environment, a name that counts there instead of releaseName, such as orders-uat.
+                      maxProperties: 32
+                      type: object
                     reversible:
                       description: 'false: the component cannot be rolled back, such as a schema migration.'
                       type: boolean
@@ -307,7 +315,7 @@ spec:
                     rule: '!has(self.external) || !has(self.values)'
                   - fieldPath: .releaseName
                     message: 'releaseName is only allowed with chart: remove it from the external step'
-                    rule: '!has(self.external) || !has(self.releaseName)'
+                    rule: '!has(self.external) || !(has(self.releaseName) || has(self.releaseNames))'
                   - fieldPath: .manifests
                     message: 'manifests describes a generated chart, which takes no values: set chart, and remove values'
                     rule: '!has(self.manifests) || (has(self.chart) && !has(self.values))'
@@ -681,6 +689,11 @@ spec:
               message: each releaseName can be used by only one component
               rule: '!has(self.components) || self.components.all(c, !has(c.releaseName) || self.components.exists_one(x,
                 (has(x.releaseName) ? x.releaseName : self.application + ''-'' + x.name) == c.releaseName))'
+            - fieldPath: .components
+              message: releaseNames gives two components the same Helm release in one environment
+              rule: '!has(self.components) || self.components.all(c, !has(c.releaseNames) || c.releaseNames.all(e, self.components.exists_one(x,
+                (has(x.releaseNames) && e in x.releaseNames ? x.releaseNames[e] : has(x.releaseName) ? x.releaseName :
+                self.application + ''-'' + x.name) == c.releaseNames[e])))'
             - fieldPath: .environments
               message: 'the keys of environments must be environment names: a-z, 0-9 and -, at most 40 characters'
               rule: '!has(self.environments) || self.environments.all(e, size(e) <= 40 && e.matches(''^[a-z0-9]([-a-z0-9]*[a-z0-9])?$''))'

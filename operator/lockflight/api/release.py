@@ -157,6 +157,9 @@ class Manifests(Schema):
     )
 
 
+_HelmName = Annotated[str, Field(pattern=HELM_NAME, max_length=53)]
+
+
 class Component(Schema):
     """One Helm chart of the release, or an external step at this position."""
 
@@ -171,7 +174,7 @@ class Component(Schema):
             "values",
         ),
         Cel(
-            "!has(self.external) || !has(self.releaseName)",
+            "!has(self.external) || !(has(self.releaseName) || has(self.releaseNames))",
             "releaseName is only allowed with chart: remove it from the external step",
             "releaseName",
         ),
@@ -183,9 +186,12 @@ class Component(Schema):
     )
 
     name: Label = Field(description="Name of the component. The Helm release is named <application>-<name>.")
-    release_name: Annotated[str, Field(pattern=HELM_NAME, max_length=53)] | None = Field(
+    release_name: _HelmName | None = Field(
         None,
         description="Name of the Helm release, if different. An existing Helm release with this name is adopted.",
+    )
+    release_names: Annotated[dict[str, _HelmName], Field(max_length=32)] | None = Field(
+        None, description="By environment, a name that counts there instead of releaseName, such as orders-uat."
     )
     chart: Chart | None = None
     manifests: Manifests | None = None
@@ -352,6 +358,13 @@ class ReleaseSpec(Schema):
             "components",
         ),
         Cel(
+            "!has(self.components) || self.components.all(c, !has(c.releaseNames) || c.releaseNames.all(e, "
+            "self.components.exists_one(x, (has(x.releaseNames) && e in x.releaseNames ? x.releaseNames[e] : "
+            "has(x.releaseName) ? x.releaseName : self.application + '-' + x.name) == c.releaseNames[e])))",
+            "releaseNames gives two components the same Helm release in one environment",
+            "components",
+        ),
+        Cel(
             f"!has(self.environments) || self.environments.all(e, size(e) <= 40 && e.matches('{LABEL}'))",
             "the keys of environments must be environment names: a-z, 0-9 and -, at most 40 characters",
             "environments",
@@ -433,13 +446,13 @@ class ReleaseSpec(Schema):
         "the starting point. It enters no other environment. Part of the release digest.",
     )
 
-    def parts(self) -> tuple[ChartComponent, ...]:
-        """The components deployed with Helm, in order. Expands the short form."""
+    def parts(self, environment: str = "") -> tuple[ChartComponent, ...]:
+        """The components deployed with Helm, in order, with their names in ``environment``. Expands the short form."""
         if self.components is not None:
             return tuple(
                 ChartComponent(
                     name=c.name,
-                    release_name=c.release_name,
+                    release_name=(c.release_names or {}).get(environment, c.release_name),
                     chart=c.chart,
                     manifests=c.manifests,
                     values=c.values,
@@ -452,13 +465,19 @@ class ReleaseSpec(Schema):
             return ()
         return (ChartComponent(name=DEFAULT_COMPONENT, chart=self.chart),)
 
-    def helm_releases(self) -> frozenset[str]:
-        """The names of its Helm releases."""
-        return frozenset(part.helm_release(self.application) for part in self.parts())
+    def helm_releases(self, environment: str | None = None) -> frozenset[str]:
+        """The names of its Helm releases in an environment; by default, in any."""
+        return frozenset(part.helm_release(self.application) for part in self._parts_in(environment))
 
-    def adopted_helm_releases(self) -> frozenset[str]:
-        """The Helm releases that are named explicitly."""
-        return frozenset(part.release_name for part in self.parts() if part.release_name is not None)
+    def adopted_helm_releases(self, environment: str | None = None) -> frozenset[str]:
+        """Those of them that are named explicitly."""
+        return frozenset(part.release_name for part in self._parts_in(environment) if part.release_name is not None)
+
+    def _parts_in(self, environment: str | None) -> tuple[ChartComponent, ...]:
+        if environment is not None:
+            return self.parts(environment)
+        named = {name for component in self.components or () for name in component.release_names or ()}
+        return tuple(part for name in ("", *named) for part in self.parts(name))
 
     def steps(self) -> tuple[tuple[int, Component], ...]:
         """The external steps, each with the number of charts deployed before it."""

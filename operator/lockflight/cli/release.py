@@ -87,7 +87,7 @@ def release() -> None:
 @click.option(
     "--release-name",
     "release_names",
-    metavar="[COMPONENT=]NAME",
+    metavar="[[ENV/]COMPONENT=]NAME",
     multiple=True,
     help="Name of a component's Helm release; repeat. [default: the one that runs, or APPLICATION-COMPONENT]",
 )

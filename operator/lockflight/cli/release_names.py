@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from lockflight.api.environment import Environment
-from lockflight.api.release import Release, ReleaseSpec
+from lockflight.api.release import ChartComponent, Release, ReleaseSpec
 from lockflight.cli.app import App
 from lockflight.cli.objects import list_all
 from lockflight.cli.releasespec import with_release_names
@@ -12,7 +12,7 @@ from lockflight.operations.errors import ForbiddenError
 
 
 def with_inherited_names(app: App, spec: ReleaseSpec) -> ReleaseSpec:
-    """``spec`` with a ``releaseName`` for each component that has none, but had one so far."""
+    """``spec`` in which each component that names no Helm release keeps the one that it has in each environment."""
     releases: list[Release] = []
     with suppress(ForbiddenError):
         releases += (
@@ -21,18 +21,44 @@ def with_inherited_names(app: App, spec: ReleaseSpec) -> ReleaseSpec:
     model = _model(app, spec, releases) if any(each.spec.adopted_helm_releases() for each in releases) else None
     if model is None:
         return spec
-    parts, before = spec.parts(), model.spec.parts()
-    names = {parts[0].name if len(parts) == len(before) == 1 else old.name: old.release_name for old in before}
-    taken = spec.adopted_helm_releases()
-    inherited = {
-        p.name: name for p in parts if not p.release_name and (name := names.get(p.name)) and name not in taken
-    }
-    for component, name in inherited.items():
-        app.note(f"component {component} keeps the Helm release {name} of {model.metadata.name}")
-    spec = with_release_names(spec, [f"{component}={name}" for component, name in inherited.items()])
-    for name in sorted(model.spec.adopted_helm_releases() - spec.helm_releases()):
-        app.note(f"! this release removes the Helm release {name}: to keep it, give --release-name COMPONENT={name}")
+    is_repeated = model.spec.version == spec.version and not model.spec.adopts
+    models = {name: model for each in model.spec.components or () for name in each.release_names or ()}
+    models |= {} if is_repeated else _by_environment(app, releases)
+    given = spec
+    for environment, release in (("", model), *sorted(models.items())):
+        prefix, where = (f"{environment}/", f" in {environment}") if environment else ("", "")
+        so_far = {part.name: part for part in spec.parts(environment)}
+        for component, old in _predecessors(given, release.spec, environment).items():
+            name, new = old.helm_release(spec.application), so_far[component]
+            if name != new.helm_release(spec.application) or (old.release_name and not new.release_name):
+                app.note(f"component {component} keeps the Helm release {name} of {release.metadata.name}{where}")
+                spec = with_release_names(spec, [f"{prefix}{component}={name}"])
+        lost = release.spec.adopted_helm_releases(environment) - spec.helm_releases(environment)
+        for name in sorted(lost - model.spec.helm_releases("") if environment else lost):
+            advice = f"to keep it, give --release-name {prefix}COMPONENT={name}"
+            app.note(f"! this release removes the Helm release {name}{where}: {advice}")
     return spec
+
+
+def _predecessors(spec: ReleaseSpec, earlier: ReleaseSpec, environment: str) -> dict[str, ChartComponent]:
+    """For each component that names no Helm release, the earlier one, unless another component has taken its name."""
+    parts, before = spec.parts(environment), earlier.parts(environment)
+    unnamed, taken = {part.name for part in parts if not part.release_name}, spec.adopted_helm_releases(environment)
+    by_name = {parts[0].name if len(parts) == len(before) == 1 else old.name: old for old in before}
+    return {
+        name: old
+        for name, old in by_name.items()
+        if name in unnamed and old.helm_release(spec.application) not in taken
+    }
+
+
+def _by_environment(app: App, releases: Sequence[Release]) -> dict[str, Release]:
+    """The release that runs in each environment, else the one that ran last, else the one that awaits adoption."""
+    by_age = sorted(releases, key=lambda each: each.metadata.creation_timestamp or app.now())
+    passages = [(passage, each) for each in by_age for passage in each.status.environments]
+    passages.sort(key=lambda pair: (pair[0].running_since is not None, pair[0].deployed_at))
+    adopted = {each.spec.adopts: each for each in by_age if each.spec.adopts}
+    return adopted | {passage.name: each for passage, each in passages}
 
 
 def _model(app: App, spec: ReleaseSpec, releases: Sequence[Release]) -> Release | None:

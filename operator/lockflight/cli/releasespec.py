@@ -275,12 +275,16 @@ def with_release_names(spec: ReleaseSpec, given: Sequence[str]) -> ReleaseSpec:
         return spec
     parts = {part.name: part.dump() for part in spec.components or spec.parts()}
     for text in given:
-        component, _, name = text.rpartition("=")
+        subject, _, name = text.rpartition("=")
+        environment, _, component = subject.rpartition("/")
         component = component or (next(iter(parts)) if len(parts) == 1 else "")
         if component not in parts:
-            msg = f"--release-name {text!r}: write COMPONENT=NAME, with one of {', '.join(parts)}"
+            msg = f"--release-name {text!r}: write [ENVIRONMENT/]COMPONENT=NAME, with one of {', '.join(parts)}"
             raise click.UsageError(msg)
-        parts[component]["releaseName"] = name
+        if environment:
+            parts[component].setdefault("releaseNames", {})[environment] = name
+        else:
+            parts[component]["releaseName"] = name
     return ReleaseSpec.model_validate({**spec.dump(), "chart": None, "components": list(parts.values())})
 
 

@@ -83,7 +83,9 @@ def is_first_deployment(release: Release, target: Environment) -> bool:
     rows = [row for row in target.installed if row.namespace in places]
     kept = (each for place in places for handover in target.handovers_in(place) for each in handover.kept_running or ())
     existing = {each.helm_release for each in (*kept, *(each for row in rows for each in row.revisions))}
-    return all(row.application != application for row in rows) and not existing & release.spec.helm_releases()
+    return all(row.application != application for row in rows) and not existing & release.spec.helm_releases(
+        target.metadata.name
+    )
 
 
 def strategy_of_helm(app: Session, release: Release, target: Environment) -> Strategy | None:

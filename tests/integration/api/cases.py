@@ -599,6 +599,13 @@ CASES = [
         {"spec.components.0.releaseName": "billing", "spec.components.1.releaseName": "billing"},
     ),
     Case(
+        "Release",
+        "spec",
+        "releaseNames gives two components the same Helm release in one environment",
+        {"spec.components.0.releaseNames": {"uat": "billing"}},
+        {"spec.components.0.releaseNames": {"uat": "billing"}, "spec.components.1.releaseName": "billing"},
+    ),
+    Case(
         "ChangeRequest",
         "spec",
         "Remove needs releaseRef and type Normal or Emergency",

@@ -179,7 +179,6 @@ def test_a_refused_service_stops_no_other_and_keeps_its_deployer(api: Cluster) -
     result, written = run(api, *ADOPT), files()
 
     assert (result.exit_code, api.writes, "hunter2" in f"{result.output}{written}") == (1, [], False)
-    assert "replaces Helm release web-uat with web-prod" in " ".join(result.stdout.split())
     release, change = yaml.safe_load_all(written["adopted/releases/web.production.yaml"])
     assert change["spec"]["releaseRef"]["name"] == "web-1.4.0-adopted-production"
     chart = {"oci": "oci://own/c/web", "version": "1.4.0", "digest": DIGEST}
@@ -195,6 +194,40 @@ def test_a_refused_service_stops_no_other_and_keeps_its_deployer(api: Cluster) -
     assert written["team.yaml"].startswith(f"{team}needs:\n  web-adopted:")
     assert "in (prod,web-uat)' lockflight.dev/guard=Audit\n" in result.stdout
     assert "kubectl label namespace web-uat lockflight.dev/guard-\n" in result.stdout
+
+
+@pytest.mark.parametrize(
+    ("given", "names", "removed"),
+    [
+        ((), ("api-prod", {"uat": "api-uat"}), 0),
+        (("uat/app=new",), ("api-prod", {"uat": "new"}), 1),
+        (("new",), ("new", None), 2),
+    ],
+)
+def test_the_next_release_keeps_the_helm_release_of_each_environment(
+    api: Cluster, given: Any, names: Any, removed: int
+) -> None:
+    api.install("api-uat", "api-uat")
+    api.install("prod", "api-prod")
+    run(api, *ADOPT)
+    for name, tier in {"uat": "UAT", "production": "Production"}.items():
+        release = next(yaml.safe_load_all(files()[f"adopted/releases/api.{name}.yaml"]))
+        api.put(release)
+        api.put(
+            {
+                **release,
+                "kind": "Environment",
+                "metadata": {"name": name, "namespace": "payments"},
+                "spec": {"tier": tier},
+            }
+        )
+    create = ["release", "create", "--application=api", "--version=1.5.0", "--chart=oci://registry.example/c"]
+    create += (f"--release-name={each}" for each in given)
+
+    assert run(api, *create).stderr.count("removes the Helm release") == removed
+    assert "unchanged" in run(api, *create).stdout
+    (component,) = api.objects["Release", "payments", "api-1.5.0"]["spec"]["components"]
+    assert (component["releaseName"], component.get("releaseNames")) == names
 
 
 def test_a_run_can_be_repeated_and_follows_the_old_deployer(api: Cluster) -> None:

@@ -51,7 +51,7 @@ class Survey:
                     examiner.examine(service, self.readers[service.place.cluster], has_one_component=has_one_component)
                 except click.ClickException as error:
                     service.refusals.append(error.message)
-            _compare_siblings([each for each in siblings if each.verdict is Verdict.READY])
+            _compare_clusters([each for each in siblings if each.verdict is Verdict.READY])
 
     def labels(self, cluster: str, namespace: str) -> Mapping[str, str] | None:
         """Those of a namespace; None if it does not exist. Raises CliError."""
@@ -115,23 +115,14 @@ class Survey:
                 yield f"namespace {name} would have more than {_MAX_NAMESPACE} characters: shorten it with --env"
 
 
-def _compare_siblings(services: Sequence[Service]) -> None:
+def _compare_clusters(services: Sequence[Service]) -> None:
     """``services`` are one application in several environments and clusters."""
-    names = {part["name"]: part["releaseName"] for service in services for part in service.components}
     for service in services:
         if service.place.environment is None:
             continue
         alike = {each.place.cluster for each in services if spec_of(each) == spec_of(service)}
         if others := sorted(service.place.environment.clusters() - alike):
             service.refusals.append(f"cluster {', '.join(others)} has to run the same: deploy it there first")
-        for part, record in zip(service.components, service.records, strict=True):
-            if record.name != names[part["name"]]:
-                has_data = any(obj["kind"] in ("PersistentVolumeClaim", "StatefulSet") for obj in record.objects)
-                service.notes.append(
-                    f"the next release replaces Helm release {record.name} with {names[part['name']]}, because a "
-                    "component has one name in all environments"
-                    + (". ITS VOLUMES MAY THEN START EMPTY: move their data first" if has_data else "")
-                )
 
 
 def show_services(app: App, services: Sequence[Service]) -> None:

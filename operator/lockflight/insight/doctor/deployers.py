@@ -151,7 +151,7 @@ def _objects(survey: Survey, target: ToolTarget) -> Iterator[Finding]:
         if release.metadata.namespace == target.stack and release.spec.application in target.applications
     }
     for application, release in newest.items():
-        for part in release.spec.parts():
+        for part in release.spec.parts(target.environment):
             site = Site(target.stack, target.environment, target.namespace, part.helm_release(application), target.tool)
             found = find_objects(site, target.objects)
             problem = found if isinstance(found, PlanProblem) else found.problem()

@@ -11,7 +11,7 @@ def former_names(environment: Environment, release: Release) -> tuple[str, ...]:
     """The other applications that have handed over a Helm release of ``release``, in any cluster."""
     if not environment.status.removed_targets:
         return ()
-    application, wanted = release.spec.application, release.spec.helm_releases()
+    application, wanted = release.spec.application, release.spec.helm_releases(environment.metadata.name)
     names = {
         handover.application
         for each in environment.by_cluster()
@@ -23,7 +23,7 @@ def former_names(environment: Environment, release: Release) -> tuple[str, ...]:
 
 def predecessors(environment: Environment, release: Release) -> tuple[str, ...]:
     """The same, and those that still have to hand one over, so that both changes can be approved together."""
-    application, wanted = release.spec.application, release.spec.helm_releases()
+    application, wanted = release.spec.application, release.spec.helm_releases(environment.metadata.name)
     names = set(former_names(environment, release))
     if not environment.targets_of(application):
         places = {each.target_namespace(application) for each in environment.by_cluster()}

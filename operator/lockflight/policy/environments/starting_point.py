@@ -64,7 +64,7 @@ def lost_starting_point(s: Snapshot) -> PlanProblem | None:
     if release is None or release.spec.adopts is None or s.promotion.spec.action is not Action.ROLLBACK:
         return None
     targets = rollback_targets(s)
-    if all(targets.get(name) for name in release.spec.helm_releases()):
+    if all(targets.get(name) for name in release.spec.helm_releases(release.spec.adopts)):
         return None
     return PlanProblem(reasons.STARTING_POINT_LOST, describe_loss(release), final=True)
 

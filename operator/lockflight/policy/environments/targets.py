@@ -481,13 +481,16 @@ def application_revisions(
 
 
 def obsolete_helm_releases(
-    revisions: Sequence[Revision], release: Release, all_releases: Mapping[str, Release]
+    revisions: Sequence[Revision],
+    release: Release,
+    all_releases: Mapping[str, Release],
+    planned: frozenset[str] | None = None,
 ) -> tuple[str, ...]:
     """Helm releases deployed for earlier releases in ``all_releases`` that ``release`` no longer contains.
 
-    Helm releases that cannot be attributed to the application are kept.
+    Helm releases that cannot be attributed to the application are kept. ``planned`` are its own in this environment.
     """
-    planned = release.spec.helm_releases()
+    planned = planned or release.spec.helm_releases()
     digests = ApplicationReleases.of(all_releases).by_digest
     return tuple(
         sorted({r.helm_release for r in revisions if r.promotion_uid and r.release_digest in digests} - planned)

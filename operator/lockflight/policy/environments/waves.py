@@ -362,7 +362,10 @@ def _is_done(s: Snapshot, digest: str) -> bool:
         return False
     if s.promotion.spec.action is Action.DEPLOY and _may_have_old_secrets(s, s.plan):
         return False
-    settled = [settled_revision(s.revisions, name) for name in s.release.spec.helm_releases()]
+    settled = [
+        settled_revision(s.revisions, name)
+        for name in s.release.spec.helm_releases(s.promotion.spec.environment_ref.name)
+    ]
     wanted = short_digest(s.release.status.digest or "")
     return all(
         r is not None

@@ -211,7 +211,7 @@ def _plan(s: Snapshot, release: Release, environment: str, namespace: str) -> Pl
             manifest_digest="",
             reversible=each.reversible,
         )
-        for each in release.spec.parts()
+        for each in release.spec.parts(environment)
         if each.name in digests
     )
     plans = s.change.status.plans if s.change is not None else ()

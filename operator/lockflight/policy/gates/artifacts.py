@@ -114,7 +114,7 @@ def _is_in_helm_history(inputs: GateInput) -> bool:
         for r in inputs.snapshot.revisions
         if r.release_digest == digest and revision_is_verified(inputs.snapshot, r)
     }
-    return inputs.release.spec.helm_releases() <= restorable
+    return inputs.release.spec.helm_releases(inputs.effective.name) <= restorable
 
 
 def _same_images_as_before(inputs: GateInput, plan: Plan, rule: ImagePolicy) -> Verdict:

@@ -124,7 +124,7 @@ def _check_deployer(inputs: GateInput, plan: Plan, recheck_at: datetime) -> Verd
 
 def _check_helm_releases(inputs: GateInput, plan: Plan, target: str, recheck_at: datetime) -> Verdict | None:
     """No Helm release that belongs to somebody else is overwritten."""
-    adopted = inputs.release.spec.adopted_helm_releases()
+    adopted = inputs.release.spec.adopted_helm_releases(inputs.effective.name)
     unmanaged = _unmanaged_release(plan, inputs.snapshot.revisions, adopted)
     if unmanaged is not None:
         return waiting(

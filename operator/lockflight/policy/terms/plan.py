@@ -279,6 +279,11 @@ class Plan:
     """Whether ``removes`` keep running."""
 
     @property
+    def helm_releases(self) -> frozenset[str]:
+        """Those that it applies."""
+        return frozenset(component.helm_release for component in self.components)
+
+    @property
     def irreversible(self) -> tuple[str, ...]:
         """Names of the components and steps that cannot be rolled back."""
         charts = [component.name for component in self.components if not component.reversible]

@@ -435,7 +435,7 @@ def _summary(
     for each in plan.components:
         yield f"{each.helm_release}: chart {each.chart_digest[7:19]}, {', '.join(each.images) or 'no images'}"
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
-    yield from (f"{name}: removed" for name in obsolete_helm_releases(revisions, release, releases))
+    yield from (f"{name}: removed" for name in obsolete_helm_releases(revisions, release, releases, plan.helm_releases))
 
 
 # The changed fields, for the status of a change.

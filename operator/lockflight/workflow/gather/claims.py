@@ -55,7 +55,7 @@ def own_revisions(
 ) -> tuple[Revision, ...]:
     """The revisions of the Helm releases that the release has, and of the others that belong to its application."""
     by_name = application_revisions(revisions, release, context.store.applications(release.metadata.namespace))
-    planned = release.spec.helm_releases()
+    planned = release.spec.helm_releases(environment)
     further = [each for each in by_name if each.helm_release not in planned]
     stored = context.store.get(Environment, release.metadata.namespace, environment) if further else None
     if stored is None:

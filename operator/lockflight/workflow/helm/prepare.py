@@ -117,7 +117,7 @@ def _job(run: PlannedRun, component: PlannedComponent, revision: int, *, real: b
 
 
 def _part(run: PlannedRun, component: PlannedComponent) -> ChartComponent:
-    return next(part for part in run.release.spec.parts() if part.name == component.name)
+    return next(part for part in run.release.spec.parts(run.effective.name) if part.name == component.name)
 
 
 def _unplanned(

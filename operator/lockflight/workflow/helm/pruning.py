@@ -389,7 +389,7 @@ def own_helm_releases(run: Run) -> list[str]:
     names = [row.helm_release for row in run.status.components]
     if run.release is not None:
         releases = run.deps.store.siblings(run.promotion.metadata.namespace, run.application)
-        names += obsolete_helm_releases(run.revisions, run.release, releases)
+        names += obsolete_helm_releases(run.revisions, run.release, releases, frozenset(names))
     return list(dict.fromkeys(names))
 
 

@@ -163,7 +163,7 @@ async def _compare(
     promotion = deps.store.promotion(target.promotion_uid)
     if promotion is not None and (switch := changed_deployer(promotion_in(environment, promotion), effective, target)):
         return Outcome(ConfigurationState.PENDING, switch)
-    parts, name = release.spec.parts(), environment.metadata.name
+    parts, name = release.spec.parts(environment.metadata.name), environment.metadata.name
     real, public = (
         {part.name: merge_layers(release, part, name, effective.spec, layers).values for part in parts}
         for layers in ([(s.name, s.values) for s in sources], [(s.name, s.masked()) for s in sources])
@@ -194,7 +194,7 @@ async def _read_running(
         return f"Helm's storage in {target.namespace}: {error}"
     digest = short_digest(target.digest)
     deployed = [r for r in running_revisions(revisions) if r.release_digest == digest]
-    names = {part.helm_release(target.application) for part in release.spec.parts()}
+    names = release.spec.helm_releases(environment.metadata.name)
     missing = sorted(names - {revision.helm_release for revision in deployed})
     if missing:
         return f"Helm release {join_names(missing)} in {target.namespace} is not what {target.promotion} deployed"

@@ -79,7 +79,8 @@ async def _check_component(  # noqa: PLR0913
     rollback: bool,
 ) -> tuple[ImmutableChange, ...]:
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
-    names = {*release.spec.helm_releases(), *obsolete_helm_releases(revisions, release, releases)}
+    applied = planned.plan.helm_releases
+    names = {*applied, *obsolete_helm_releases(revisions, release, releases, applied)}
     own = revisions_in_place(revisions, component.helm_release)
     others = [each for name in sorted(names - {component.helm_release}) for each in revisions_in_place(revisions, name)]
     in_place, now = (*own, *others), deps.clock.now()

@@ -56,7 +56,7 @@ async def _digest_of_version_1(
     components: list[PlannedComponent] = []
     apis: frozenset[str] = frozenset()
     async with deps.working_on(plan.namespace):
-        for part, current in zip(release.spec.parts(), plan.components, strict=True):
+        for part, current in zip(release.spec.parts(effective.name), plan.components, strict=True):
             job = render_job(release, part, planned.charts[part.name], planned.values[part.name], plan.namespace, apis)
             rendered = await render_all(deps, job)
             apis |= defined_apis(rendered.objects)

@@ -183,7 +183,7 @@ def _cache_key(inputs: _PlanInputs, real: Mapping[str, MergedValues], capabiliti
             # The release digest covers neither the application nor whether components are reversible.
             "release": [release.metadata.name, release.spec.application, release.status.digest],
             "reversible": list(release.spec.irreversible()),
-            "helm": sorted(release.spec.helm_releases()),
+            "helm": sorted(release.spec.helm_releases(environment.metadata.name)),
             "requires": [list(row) for row in requires_of(release)],
             "charts": inputs.chart_digests,
             "values": {name: merged.values for name, merged in real.items()},
@@ -228,7 +228,7 @@ async def _render(
     charts: Mapping[str, PulledChart],
     examples: Mapping[str, Any],
 ) -> _Rendered:
-    release, parts, stand_ins = inputs.release, inputs.release.spec.parts(), StandIns()
+    release, parts, stand_ins = inputs.release, inputs.release.spec.parts(inputs.effective.name), StandIns()
     # Approvals bind to masked values, so that a rotated Secret needs no new approval.
     public = inputs.values(Source.masked)
     values = inputs.values(
@@ -468,7 +468,7 @@ async def plan_from_history(
     components: list[PlannedComponent] = []
     values: list[Mapping[str, Any]] = []
     data: list[DataUse] = []
-    for part in release.spec.parts():
+    for part in release.spec.parts(effective.name):
         revision = newest_revision(verified, part.helm_release(application))
         if revision is None or part.name not in charts:
             return None

@@ -80,7 +80,7 @@ def _revisions_to_compare(
     releases = deps.store.siblings(release.metadata.namespace, release.spec.application)
     names = [each.helm_release for each in planned.plan.removes] or [
         *(each.helm_release for each in planned.plan.components),
-        *obsolete_helm_releases(revisions, release, releases),
+        *obsolete_helm_releases(revisions, release, releases, planned.plan.helm_releases),
     ]
     in_place = (revision for name in names for revision in revisions_in_place(revisions, name))
     return tuple(revision for revision in in_place if revision.status is not HelmStatus.UNINSTALLED)

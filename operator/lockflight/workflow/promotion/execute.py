@@ -213,7 +213,7 @@ async def _apply_and_test(run: PlannedRun, gathered: Gathered, *, resumed: bool)
         run.revisions, run.revisions_are_old = run.target_history.revisions, False
     targets = rollback_targets(replace(s, revisions=run.revisions))
     await _note_artifacts(run, targets)
-    await seal_intent(run, gathered, obsolete_helm_releases(s.revisions, run.release, s.releases_by_name))
+    await seal_intent(run, gathered, _obsolete(s, run.release))
     await canaries.expect(run, s, resumed=resumed)
     try:
         stopped = (
@@ -579,11 +579,16 @@ async def _complete(run: Run, s: Snapshot, release: Release, effective: Effectiv
     await trail.seal_promotion(run.deps, run.promotion)
 
 
+def _obsolete(s: Snapshot, release: Release) -> tuple[str, ...]:
+    planned = release.spec.helm_releases(s.promotion.spec.environment_ref.name)
+    return obsolete_helm_releases(s.revisions, release, s.releases_by_name, planned)
+
+
 async def _remove_what_is_gone(run: Run, s: Snapshot, release: Release) -> str:
     """Delete the components and the data that this release no longer has, once it is verified. Returns what is kept."""
     may_delete, problems = allowed_deletions(release, run.promotion.spec.action), []
     kept: list[str] = []
-    for name in obsolete_helm_releases(s.revisions, release, s.releases_by_name):
+    for name in _obsolete(s, release):
         async with run.slot():
             await run.fence()
             result = await uninstall_component(
