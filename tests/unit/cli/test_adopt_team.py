@@ -318,6 +318,24 @@ def test_secrets_are_found_by_name_content_and_use() -> None:
 
 
 @pytest.mark.parametrize(
+    "values",
+    [
+        "args: [--user, app, --password, hunter22, --no-token, --verbose]",
+        "command: migrate --api-key hunter22",
+        "env: [{key: DB_PASSWORD, value: hunter22}]",
+        "env: {DB_PASSWORD_2: hunter22}",
+        "{db: {password: hunter22}, probe: mysqladmin -phunter22 ping}",
+        "notify: https://hooks.slack.com/services/T0/B0/hunter22",
+        "repository: https://hunter22hunter22hunter22@git.example/app",
+        "login: eyJhbGciOiJub25lIn0.eyJzdWIiOiJjaSJ9.hunter22",
+    ],
+)
+def test_a_secret_is_found_although_the_chart_puts_it_into_no_secret(values: str) -> None:
+    public, secrets = Secrecy().withhold(yaml.safe_load(values), [])
+    assert ("hunter22" in str(public), len(secrets)) == (False, 2 if "probe" in values else 1)
+
+
+@pytest.mark.parametrize(
     "file", ["ci: $2a$10$abcdefghijklmnopqrstuv", '{"auth": "Y2k6YSJiL2M="}', "?p=a%22b%2Fc", r'"a\"b/c"']
 )
 def test_a_secret_is_found_although_the_chart_hashes_or_encodes_it(file: str) -> None:

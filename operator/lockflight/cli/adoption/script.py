@@ -22,6 +22,8 @@ class Step:
 
     text: str
     commands: Sequence[Sequence[str]] = ()
+    after_failure: Sequence[Sequence[str]] = ()
+    """Commands that are printed as comments."""
 
 
 def kubectl_in(context: str) -> tuple[str, ...]:
@@ -49,7 +51,7 @@ def close_guard(namespaces: Mapping[str, Sequence[str]]) -> Iterator[Step]:
     """For namespaces by context."""
     if namespaces:
         yield Step(
-            "Once everything there is adopted, turn the guard on.",
+            "Only once everything there is adopted, turn the guard on. It locks out the old deployers.",
             [(*kubectl_in(c), "label", "namespace", *names, f"{GUARD_LABEL}-") for c, names in namespaces.items()],
         )
 
@@ -76,6 +78,7 @@ def script_of(notes: Sequence[str], steps: Sequence[Step], closing: str) -> str:
     for number, step in enumerate(steps, 1):
         lines.append(_comment(f"{number}. ", step.text if step.commands else f"BY HAND: {step.text}"))
         lines += (" ".join(map(_quoted, command)) for command in step.commands)
+        lines += (f"#    {shlex.join(command)}" for command in step.after_failure)
         lines.append("")
     return "\n".join((*lines, _comment("", closing)))
 

@@ -64,8 +64,9 @@ def steps_of(
         [command for origin in draft.origins for command in _pause(origin)],
     )
     yield Step(
-        "Adopt it, which deploys nothing. If that fails, undo the pause, and the old deployer goes on.",
+        "Adopt it, which deploys nothing. If that fails, STOP, and resume the old deployer as shown below.",
         [(*lockflight, "promote", release, "--env", goal.environment, "--wait")],
+        [_patch(origin.obj, _undone(origin.obj, _paused(origin))) for origin in draft.origins],
     )
     yield from _before_the_next_release(draft, there)
     yield from (Step(removal) for origin in draft.origins if (removal := _removal_from_owner(origin)))
@@ -145,22 +146,30 @@ def _patch(obj: Manifest, changes: Manifest) -> tuple[str, ...]:
 
 
 def _pause(origin: Origin) -> Iterator[tuple[str, ...]]:
-    """Annotations that Git does not have, so that whoever delivers the object does not undo the pause."""
     if origin.application_set is not None:
         preserved = at(origin.application_set, "spec", "preservedFields", "annotations") or ()
         fields = {"annotations": list(dict.fromkeys([*preserved, _SKIP_RECONCILE]))}
         yield _patch(origin.application_set, {"spec": {"preservedFields": fields}})
+    yield _patch(origin.obj, _paused(origin))
+
+
+def _paused(origin: Origin) -> dict[str, Any]:
+    """Annotations that Git does not have, so that whoever delivers the object does not undo the pause."""
     annotations = {}
     if at(origin.obj, "metadata", "labels", "kustomize.toolkit.fluxcd.io/name"):
         annotations["kustomize.toolkit.fluxcd.io/reconcile"] = "disabled"
     if at(origin.obj, "metadata", "labels", "resourceset.fluxcd.controlplane.io/name"):
         annotations["fluxcd.controlplane.io/reconcile"] = "disabled"
-    changes: dict[str, Any]
     if origin.deployer is DeployerType.ARGO_CD:
-        changes = {"metadata": {"annotations": {**annotations, _SKIP_RECONCILE: "true"}, "finalizers": None}}
-    else:
-        changes = {**({"metadata": {"annotations": annotations}} if annotations else {}), "spec": {"suspend": True}}
-    yield _patch(origin.obj, changes)
+        return {"metadata": {"annotations": {**annotations, _SKIP_RECONCILE: "true"}, "finalizers": None}}
+    return {**({"metadata": {"annotations": annotations}} if annotations else {}), "spec": {"suspend": True}}
+
+
+def _undone(before: Any, patch: Any) -> Any:
+    """The merge patch that removes what ``patch`` sets, even if an earlier run has, and restores what it removes."""
+    if isinstance(patch, dict):
+        return {key: _undone((before or {}).get(key), member) for key, member in patch.items()}
+    return before if patch is None else None
 
 
 def _removal_from_owner(origin: Origin) -> str:

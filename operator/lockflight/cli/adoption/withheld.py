@@ -4,7 +4,7 @@ import base64
 import hashlib
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
@@ -20,10 +20,12 @@ _KEY: Final = (
     r"(?:secrets?|credentials?|authorization|dsn|salt|connection[-_]?string|webhook[-_]?url"
     r"|(?:api|access|account|secret|private|license|signing|encryption|master|auth|app|client)[-_.]?keys?)"
 )
-_PASSWORD_NAME: Final = re.compile(rf"{_PASSWORD}(?:\.value)?$", re.IGNORECASE)
+_PASSWORD_NAME: Final = re.compile(rf"{_PASSWORD}[-_]?\d*(?:\.value)?$", re.IGNORECASE)
 _KEY_NAME: Final = re.compile(rf"{_KEY}(?:\.value)?$|(?:secrets|credentials|passwords|tokens)\.[^.]+$", re.IGNORECASE)
 _SECRET_IN_TEXT: Final = re.compile(
     rf"""://[^\s/:@]{{0,256}}:(?!\$[({{])[^\s/]{{1,256}}@|PRIVATE KEY-----|\bBearer \w"""
+    r"|://[-\w]{20,256}@|hooks\.slack\.com/|\beyJ[-\w]{8,256}\.eyJ"
+    rf"""|--[-\w.]{{0,64}}(?:{_PASSWORD}|{_KEY}) +["']?[^-\s"'$]"""
     rf"""|(?:(?<!proxy_){_PASSWORD}|{_KEY})["']? ?[:=] ?["']?(?!\$[({{]|\{{\{{|true\b|false\b)[^\s"']""",
     re.IGNORECASE,
 )
@@ -32,6 +34,8 @@ _BASE64: Final = re.compile(r"[A-Za-z0-9+/]{8,}={0,2}")
 _REFERENCES: Final = ("name", "secretName", "key", "kind")
 _MIN_LENGTH: Final = 4
 """A shorter text is in a Secret by chance."""
+_MIN_REPEATED_LENGTH: Final = 6
+"""A shorter secret is part of another value by chance."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,10 +52,10 @@ class Secrecy:
         def visit(value: Any, path: str, meaning: str) -> Any:
             """``meaning`` is the path without positions, and with the name of a pair of name and value."""
             if isinstance(value, Mapping):
-                named = {"value": value["name"]} if "name" in value else {}
+                named = {"value": value.get("name", value.get("key", "value"))}
                 return {k: visit(each, f"{path}.{k}", f"{meaning}.{named.get(k, k)}") for k, each in value.items()}
             if isinstance(value, list):
-                return [visit(each, f"{path}.{index}", meaning) for index, each in enumerate(value)]
+                return [visit(each, f"{path}.{i}", _option_before(value, i) or meaning) for i, each in enumerate(value)]
             if value in (None, "") or isinstance(value, bool) or _is_among(path[1:], self.public):
                 return value
             if _is_among(path[1:], self.secret) or usage.is_secret(meaning, value):
@@ -59,7 +63,16 @@ class Secrecy:
                 return WITHHELD
             return value
 
+        visit(values, "", "")
+        # Other values may repeat what was found.
+        usage.remember(secrets.values())
         return visit(values, "", ""), secrets
+
+
+def _option_before(arguments: Sequence[Any], index: int) -> str:
+    """Such as ``--password``, if this is its value."""
+    is_value = index > 0 and not str(arguments[index]).startswith(("-", "$("))
+    return arguments[index - 1] if is_value and re.fullmatch(r"--?[a-z][-\w.]*", str(arguments[index - 1])) else ""
 
 
 def text_paths(value: Any, path: str = "") -> Iterator[str]:
@@ -88,6 +101,10 @@ class _Usage:
         self._references = {text for key, text in scalars if key in _REFERENCES}
         labels = (text for _, text in texts_in(visible, "labels"))
         self._names = "\0".join((*self._references, *labels, *(text for key, text in scalars if key == "image")))
+        self._known: list[str] = []
+
+    def remember(self, secrets: Iterable[str]) -> None:
+        self._known = [text for text in secrets if len(text) >= _MIN_REPEATED_LENGTH and text not in self._names]
 
     def is_secret(self, meaning: str, value: object) -> bool:
         text = str(value).strip()
@@ -95,7 +112,7 @@ class _Usage:
             return False
         if _PASSWORD_NAME.search(meaning) or _SECRET_IN_TEXT.search(text) or _SALTED_HASH.search(text):
             return True
-        if _KEY_NAME.search(meaning) and text not in self._references:
+        if (_KEY_NAME.search(meaning) and text not in self._references) or any(each in text for each in self._known):
             return True
         if text in self._hidden:
             return text not in (self._names if isinstance(value, str) else self._visible)
