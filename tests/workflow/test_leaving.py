@@ -9,7 +9,7 @@ import pytest
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.policy.record_comparison import ActualState, Deployed, compare
 from tests.workflow.bank import BOARD
-from tests.workflow.company import live
+from tests.workflow.company import Company, live
 from tests.workflow.test_deployers import ARGO_CD, ToolWorld
 from tests.workflow.test_drift import look, scaled
 from tests.workflow.test_guard_changes import SUPER, seen
@@ -69,6 +69,7 @@ async def test_leaving_production_is_a_change_and_reports_say_that_nothing_was_d
     shown = " ".join((await company.run("carl", f"diff {name}")).split())
     assert "nothing is deleted" in shown
     assert SUPER in shown
+    assert "first deployment" not in shown
     assert "removed" not in shown.lower()
     assert "other options" in await company.run("jo", f"remove payments --env production {WHY}", exit_code=1)
     assert await company.phase(name) == "Waiting"
@@ -176,6 +177,63 @@ async def test_the_tool_is_unpinned_and_nothing_is_deleted(tool: str) -> None:
     assert await alarms(world) == []
 
 
+async def test_a_promotion_that_was_waiting_does_not_take_it_back(fake: FakeWorld) -> None:
+    release = await fake.release("1.1.0", hold={"reason": "Later."})
+    assert await promoted(fake, release, "waits") == "OnHold"
+    await hand_over(fake)
+    await fake.edit("Release", release, hold=None)
+    await fake.settle()
+    assert (await fake.phase("waits"), await fake.running("integration")) == ("Rejected", {"app": "1.0.0"})
+    assert await promoted(fake, release, "back") == "Succeeded"
+
+
+async def test_it_does_not_come_back_by_itself_when_the_target_moves(fake: FakeWorld) -> None:
+    await hand_over(fake)
+    await fake.delete("Promotion", "payments-1.0.0-leaves")
+    await fake.create_target_namespace("integration", "Integration", "live")
+    await fake.edit("Environment", "integration", target={"namespace": "live-integration"}, autoPromote=True)
+    await fake.release("1.1.0")
+    await fake.settle()
+    assert await fake.gate("payments-1.1.0-integration", "Binding") == "NoLongerManaged"
+
+
+async def test_its_time_away_needs_no_records_after_the_handover_was_archived(fake: FakeWorld) -> None:
+    await hand_over(fake)
+    archived = len(fake.records())
+    await promoted(fake, "payments-1.0.0", "refused", action="Rollback")
+    fake.helm.upgrade_by_hand(TARGET, "payments-app")
+    theirs = Deployed(TARGET, fake.helm.history(TARGET, "payments-app")[-1].revision, fake.clock.now())
+    assert await promoted(fake, await renamed(fake), "back") == "Succeeded"
+    await fake.advance(minutes=1)
+    later = Deployed(TARGET, replace(theirs.revision, revision=4), fake.clock.now())
+    assert [len(compare(fake.records()[archived:], ActualState([each]))) for each in (theirs, later)] == [0, 1]
+
+
+async def test_it_leaves_no_debts_behind(tmp_path: Path) -> None:
+    company, name = await live(tmp_path), "payments-1.0.1-production-remove"
+    hotfix = await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"})
+    await company.run("jo", f"emergency deploy {hotfix} --env production --incident INC-1 --name inc")
+    await company.run("erin", "approve inc --role ecab --yes")
+    await company.run("jo", f"remove payments --env production --keep-running {WHY}")
+    assert await company.gate(name, "ReviewDebt") == "DebtOverdue"
+
+
+async def as_standard_change(company: Company) -> str:
+    """What is said to a small change of values in production."""
+    release = await company.build("payments", "1.0.1")
+    return await company.run(
+        "jo", f"change new --release {release} --env production --standard small-config", exit_code=None
+    )
+
+
+async def test_no_standard_change_takes_it_back(tmp_path: Path) -> None:
+    company = await live(tmp_path)
+    await company.run("jo", f"remove payments --env production --keep-running {WHY}")
+    company.decide("ChangeRequest", "payments", "payments-1.0.0-production-remove", *FOR_HIGH_RISK)
+    await company.until("2027-02-09")
+    assert "takes back what was handed over (only" in await as_standard_change(company)
+
+
 # Renaming
 
 
@@ -184,6 +242,7 @@ async def test_the_new_name_waits_for_the_handover_and_the_old_one_cannot_touch_
     assert "remove payments --keep-running --env integration" in await fake.succeeded_message("rename")
     await hand_over(fake)
     assert await targets(fake) == [("shop-1.1.0", TARGET)]
+    assert "nothing has been promoted" not in str(await fake.status("Promotion", "rename"))
     assert await alarms(fake) == []
 
     assert await promoted(fake, "payments-1.0.0", "remove", action="Remove") == "Rejected"
@@ -228,8 +287,13 @@ async def test_a_failed_renaming_does_not_return_across_an_irreversible_release(
     assert not {("rollback", "payments-app"), ("uninstall", "payments-app")} & set(fake.helm.calls)
 
 
-async def test_a_failed_renaming_returns_to_what_ran_and_can_be_repeated(fake: FakeWorld) -> None:
+@pytest.mark.parametrize("pruned", [{}, {"Promotion": "first", "Release": "payments-1.0.0"}])
+async def test_a_failed_renaming_returns_to_what_ran_and_can_be_repeated(
+    fake: FakeWorld, pruned: dict[str, str]
+) -> None:
     await hand_over(fake)
+    for kind, name in pruned.items():
+        await fake.delete(kind, name)
     fake.helm.fail("payments-app")
     assert await promoted(fake, await renamed(fake), "rename") == "RolledBack"
     assert (await fake.running("integration"), await targets(fake)) == ({"app": "1.0.0"}, [])

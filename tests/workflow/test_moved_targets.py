@@ -9,7 +9,7 @@ from lockflight.ports.errors import RefusedError
 from tests.workflow.bank import BOARD
 from tests.workflow.company import live
 from tests.workflow.test_drift import scaled
-from tests.workflow.test_leaving import FOR_HIGH_RISK, KEEP, alarms, promoted, targets
+from tests.workflow.test_leaving import FOR_HIGH_RISK, KEEP, alarms, as_standard_change, promoted, targets
 from tests.workflow.test_waves import regions, versions
 from tests.workflow.world import INTEGRATION, SMOKE, FakeWorld
 
@@ -56,6 +56,12 @@ async def test_a_company_moves_production_with_the_printed_commands(tmp_path: Pa
     assert await targets(company, "production") == [("payments-1.0.0", "live-production")], await company.run(
         "jo", "why payments-1.0.0"
     )
+
+    returning = await company.copy()
+    await returning.edit("Environment", "production", target={"namespace": "payments-production"})
+    await returning.settle()
+    await returning.approve_rules()
+    assert "left behind in payments-production (only" in await as_standard_change(returning)
 
     command = (await left_behind(company, "production"))["message"].partition("run ")[2]
     for line in ("board", "env show production", "why payments-1.0.0-production-2"):
@@ -173,6 +179,24 @@ async def test_a_copy_in_a_former_cluster_is_named_and_removed(before: object, a
     assert versions(world) == {"us": "1.1.0"}
     assert await targets(world, "production") == [("payments-1.1.0", "us/payments-production")]
     assert await alarms(world, "production") == []
+
+
+async def test_the_only_instance_is_not_removed_as_a_copy() -> None:
+    world, copy = FakeWorld(), {"leftIn": "eu/payments-production"}
+    await regions(world, INTEGRATION, target={"clusters": ["eu"]})
+    release = await world.release("1.0.0")
+    await promoted(world, release, "first", "production")
+    await world.edit("Environment", "production", target={"clusters": ["us"]})
+    assert await promoted(world, release, "copy", "production", action="Remove", removal=copy) == "Waiting"
+    assert await promoted(world, release, "move", "production") == "Succeeded"
+    await world.advance(minutes=5)
+    assert versions(world) == {"us": "1.0.0"}
+
+
+async def test_a_copy_can_be_removed_after_its_application(fake: FakeWorld) -> None:
+    await promoted(fake, "payments-1.1.0", "move")
+    await promoted(fake, "payments-1.1.0", "remove", action="Remove")
+    assert await promoted(fake, "payments-1.1.0", "copy", action="Remove", removal={"leftIn": OLD}) == "Succeeded"
 
 
 async def test_an_application_leaves_all_clusters_where_it_runs() -> None:

@@ -56,7 +56,7 @@ from lockflight.api.environment_rules import AcceptedDrift, Debt, DriftRevertReq
 from lockflight.api.failures import MAX_KNOWN_FAILURES, MAX_REPLACED_FAILURES, EarlierEvents, ReplacedFailure
 from lockflight.api.history import ChangeHistory, ChangeTrain
 from lockflight.api.obstacles import MAX_OBSTACLES, ClosedGate
-from lockflight.api.removals import RemovalOptions, Removals
+from lockflight.api.removals import RemovalOptions, Removals, WithRemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, ImmutableChange
 from lockflight.api.restored import Restorable
 from lockflight.api.routes import Replacement, RouteStatus
@@ -215,7 +215,7 @@ class ExternalRef(Schema):
     )
 
 
-class ChangeRequestSpec(Schema):
+class ChangeRequestSpec(WithRemovalOptions):
     """What is requested. Every edit creates a new generation, which invalidates approvals."""
 
     _legacy = legacy.reader("ChangeRequest.spec")
@@ -409,16 +409,6 @@ class ChangeRequestSpec(Schema):
     def removes(self) -> bool:
         """Whether the change removes its release."""
         return self.action == "Remove"
-
-    @property
-    def hands_over(self) -> bool:
-        """Whether it is a removal that keeps everything running."""
-        return self.removal is not None and bool(self.removal.keep_running)
-
-    @property
-    def left_in(self) -> str | None:
-        """The namespace of the copy that it removes, if it leaves the application's target alone."""
-        return self.removal.left_in if self.removal is not None else None
 
     @property
     def release(self) -> str:

@@ -832,7 +832,7 @@ class Environment(Versioned):
         row = self.moving_from(application)
         return self if row is None else self.in_cluster_of(row)
 
-    def has_moved(self: Self, row: TargetStatus | DriftStatus) -> bool:
+    def has_moved(self: Self, row: TargetStatus | DriftStatus | RemovedTarget) -> bool:
         """Whether the spec no longer names the place that a row of its status is about."""
         stored, cluster = self._at(None), cluster_of(row.namespace)
         return (

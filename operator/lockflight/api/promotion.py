@@ -42,7 +42,7 @@ from lockflight.api.deployer import ToolStatus
 from lockflight.api.failure_log import FailureLog
 from lockflight.api.failures import EarlierFailure
 from lockflight.api.release import Neighbors
-from lockflight.api.removals import MAX_GENERATED, GeneratedKeys, RemovalOptions, Removals
+from lockflight.api.removals import MAX_GENERATED, GeneratedKeys, RemovalOptions, Removals, WithRemovalOptions
 from lockflight.api.replacing import MAX_REPLACED, KeptField, KindAndName
 from lockflight.api.restored import Restorable
 from lockflight.api.routes import RouteStatus
@@ -104,7 +104,7 @@ class ChangeRef(Ref):
     )
 
 
-class PromotionSpec(Schema):
+class PromotionSpec(WithRemovalOptions):
     """The release and the environment. Immutable, except abort."""
 
     model_config = rules(
@@ -141,16 +141,6 @@ class PromotionSpec(Schema):
         None, description="Why its creator asks for it, such as for a rollback. Sealed in the audit trail."
     )
     removal: RemovalOptions | None = None
-
-    @property
-    def hands_over(self) -> bool:
-        """Whether it is a removal that keeps everything running."""
-        return self.removal is not None and bool(self.removal.keep_running)
-
-    @property
-    def left_in(self) -> str | None:
-        """The namespace of the copy that it removes, if it leaves the application's target alone."""
-        return self.removal.left_in if self.removal is not None else None
 
 
 class Outcome(StrEnum):

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import Annotated, Any, Final, Literal
+from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
 
 from pydantic import Field
 
@@ -99,6 +99,23 @@ class RemovalOptions(Schema):
         description="Uninstalls only the copy that was left behind in this namespace, as status.leftBehind of the "
         "Environment names it.",
     )
+
+
+class WithRemovalOptions(Schema):
+    """The spec of a change or a promotion. Each declares the field itself, in its place among the others."""
+
+    if TYPE_CHECKING:
+        removal: RemovalOptions | None = None
+
+    @property
+    def hands_over(self) -> bool:
+        """Whether it is a removal that keeps everything running."""
+        return self.removal is not None and bool(self.removal.keep_running)
+
+    @property
+    def left_in(self) -> str | None:
+        """The namespace of the copy that it removes, if it leaves the application's target alone."""
+        return self.removal.left_in if self.removal is not None else None
 
 
 UNINSTALL: Final = RemovalOptions()

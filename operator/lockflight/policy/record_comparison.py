@@ -170,6 +170,8 @@ def _note_promotion(recorded: _RecordedState, record: AuditRecord) -> None:
         recorded.ended.discard(spec.subject.uid)
         for name in spec.facts.get("removes") or ():
             recorded.last.pop((_namespace(spec), name), None)
+        for name, since in (spec.facts.get("handedOverAt") or {}).items():
+            recorded.away.setdefault((_namespace(spec), name), [(datetime.fromisoformat(since), None)])
     if spec.action in _ENDED:
         recorded.ended.add(spec.subject.uid)
         for component in spec.facts.get("components") or ():

@@ -73,6 +73,7 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
         "plan": status.plan.dump() if status.plan else None,
         "components": _dumped(status.components),
         "removes": list(removes),
+        "handedOverAt": _handover_times(snapshot) or None,
         "mayReplace": list(release.spec.replace or ()) if release else None,
         "verdicts": _verdicts(promotion),
         "authorization": status.authorization.dump() if status.authorization else None,
@@ -89,6 +90,14 @@ def applied_entry(snapshot: Snapshot, rules: Iterable[Living], removes: Sequence
     others = clusters_with_release(status.waves)
     key = f"clusters/{cluster_of(status.plan.namespace)}" if others and status.plan else ""
     return AuditEntry(AuditAction.APPLIED, audit_subject(promotion), key=key, facts=_without_empty_values(facts))
+
+
+def _handover_times(s: Snapshot) -> dict[str, str]:
+    """For each Helm release that a deployment takes back. The record of the handover may be archived long before."""
+    status = s.promotion.status
+    handovers = s.environment.handovers_in(status.plan.namespace) if s.environment and status.plan else ()
+    times = {kept.helm_release: each.removed_at.isoformat() for each in handovers for kept in each.kept_running or ()}
+    return {each.helm_release: times[each.helm_release] for each in status.components if each.helm_release in times}
 
 
 def prepared_entry(promotion: Promotion, target: str, helm_release: str, tool: ToolStatus) -> AuditEntry:

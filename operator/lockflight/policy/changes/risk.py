@@ -16,7 +16,7 @@ from lockflight.api.release_record import RecordedPromotion
 from lockflight.api.removals import Removal
 from lockflight.api.replacing import ImmutableChange
 from lockflight.policy.changes.removals import deleted_data
-from lockflight.policy.environments.handovers import predecessors
+from lockflight.policy.environments.handovers import describe_takeovers
 from lockflight.policy.plans.adoption import nothing_changes
 from lockflight.policy.plans.difference import PlanDifference, VersionStep, compare_with_plan, running_version
 from lockflight.policy.snapshot import (
@@ -275,7 +275,7 @@ def target_difference(inputs: GateInput) -> PlanDifference | str:
         plan,
         before=running_version(inputs.snapshot.revisions),
         after=inputs.release.spec.version,
-        taken_from=predecessors(inputs.environment, inputs.release),
+        takeovers=describe_takeovers(inputs.environment, inputs.release),
     )
 
 

@@ -1,7 +1,10 @@
 """Applications that were removed and kept running, for another deployer or for another name."""
 
+from collections.abc import Iterator
+from datetime import datetime
+
 from lockflight.api.environment import Environment
-from lockflight.api.promotion import Phase
+from lockflight.api.promotion import Action, Phase
 from lockflight.api.release import Release
 from lockflight.policy.environments.running import TargetHistory
 from lockflight.policy.snapshot import Snapshot
@@ -32,18 +35,53 @@ def predecessors(environment: Environment, release: Release) -> tuple[str, ...]:
     return tuple(sorted(names))
 
 
-def was_handed_over(s: Snapshot) -> bool:
-    """Whether the application of a promotion was handed over in its target, and has not been deployed there since."""
+def describe_takeovers(environment: Environment, release: Release) -> Iterator[str]:
+    """What a deployment finds in its target that is not the running application. No standard change covers that."""
+    application = release.spec.application
+    namespace = environment.target_namespace(application)
+    yield from (f"takes over what runs as application {name}" for name in predecessors(environment, release))
+    if any(each.application == application for each in environment.handovers_in(namespace)):
+        yield "takes back what was handed over"
+    if _has_copy_in_target(environment, application):
+        yield f"returns to the copy that was left behind in {namespace}"
+
+
+def _has_copy_in_target(environment: Environment, application: str) -> bool:
+    place = application, environment.target_namespace(application)
+    return any((row.application, row.namespace) == place for row in environment.status.left_behind or ())
+
+
+def is_unwatched(s: Snapshot) -> bool:
+    """Whether drift is not detected in the target of a promotion, because what is there was handed over or left."""
     if s.environment is None or s.release is None:
         return False
+    is_copy = _has_copy_in_target(s.environment, s.release.spec.application)
+    return is_copy or bool(handed_over_at(s) or former_names(s.environment, s.release))
+
+
+def handed_over_at(s: Snapshot) -> datetime | None:
+    """When the application of a promotion was handed over, unless it has been deployed there since."""
+    if s.environment is None or s.release is None:
+        return None
     application = s.release.spec.application
     handovers = s.environment.handovers_in(s.environment.target_namespace(application))
-    if any(each.application == application for each in handovers):
-        return True
+    if not s.environment.targets_of(application) and not s.promotion.spec.left_in:
+        # The target may have moved since.
+        handovers = tuple(each for each in s.environment.status.removed_targets or () if each.kept_running)
+    if times := [each.removed_at for each in handovers if each.application == application]:
+        return max(times)
     # The status of the environment follows a moment later.
     last = TargetHistory.of(s).last_change() if any(each.spec.hands_over for each in s.other_promotions) else None
-    is_own = last is not None and last.status.application == application
-    return last is not None and is_own and last.spec.hands_over and last.status.phase is Phase.SUCCEEDED
+    if last is None or last.status.application != application or not last.spec.hands_over:
+        return None
+    return last.status.finished_at if last.status.phase is Phase.SUCCEEDED else None
+
+
+def may_take_back(s: Snapshot, handover: datetime) -> bool:
+    """Whether somebody has asked for the deployment since the handover, or it is only imagined."""
+    meta = s.promotion.metadata
+    is_older = bool(meta.resource_version and meta.creation_timestamp and meta.creation_timestamp < handover)
+    return s.promotion.spec.action is Action.DEPLOY and not is_older and not is_automatic(s)
 
 
 def is_automatic(s: Snapshot) -> bool:

@@ -15,6 +15,18 @@ def copies_of(environment: Environment, application: str | None = None) -> list[
     return [row for row in rows if application in (None, row.application) and environment.has_moved(row)]
 
 
+def is_move_over(environment: Environment, application: str) -> bool:
+    """Whether its copies are no longer needed: it is verified in its new place, or was removed from there."""
+    if targets := environment.targets_of(application):
+        return all(each.verified_at for each in targets)
+    removals = (each for each in environment.status.removed_targets or () if each.application == application)
+    copies = copies_of(environment, application)
+    return not copies or any(
+        not environment.has_moved(removal) and all(each.deployed_at <= removal.removed_at for each in copies)
+        for removal in removals
+    )
+
+
 def why_nothing_to_remove(environment: Environment, application: str, options: RemovalOptions | None) -> str | None:
     """Why a removal must not touch what Helm's storage has of the application; None if it may."""
     namespace = environment.target_namespace(application)

@@ -8,9 +8,9 @@ from lockflight.api.address import cluster_of, namespace_in
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, TIER_LABEL, Tier
 from lockflight.api.deployer import tool_in
 from lockflight.policy.changes.removals import deleted_data, describe_refusal
-from lockflight.policy.environments.handovers import former_names, is_automatic, was_handed_over
+from lockflight.policy.environments.handovers import former_names, handed_over_at, may_take_back
 from lockflight.policy.environments.outage import CLUSTER_PROBLEMS
-from lockflight.policy.environments.places import how_to_regain_access
+from lockflight.policy.environments.places import how_to_regain_access, is_move_over
 from lockflight.policy.environments.revisions import is_deployed, newest_revision
 from lockflight.policy.gates.tool_settings import with_tool_settings
 from lockflight.policy.plans.canary_problems import unsupported_canaries
@@ -164,16 +164,15 @@ def _check_place(inputs: GateInput, target: str, recheck_at: datetime) -> Verdic
             f"{row.release} runs in {row.namespace}, but the target has moved to {target}, where a rollback would "
             f"leave it running: restore spec.target of {name}",
         )
-    if s.promotion.spec.left_in and not all(each.verified_at for each in inputs.environment.targets_of(application)):
+    if s.promotion.spec.left_in and not is_move_over(inputs.environment, application):
         message = f"{application} is not verified in its new place, so the copy in {target} may still be needed"
         return waiting(reasons.TARGET_MOVED, f"{message}: complete the move first", recheck_at)
     if s.adopts and (former := former_names(inputs.environment, inputs.release)):
         message = f"it has run in {name} as {former[0]}, so it cannot get a starting point: deploy a new version"
         return denied(reasons.NO_LONGER_MANAGED, message)
-    if inputs.rollback or inputs.removal:
-        given_away = (application,) if was_handed_over(s) else former_names(inputs.environment, inputs.release)
-    else:
-        given_away = (application,) if is_automatic(s) and was_handed_over(s) else ()
+    given_away = former_names(inputs.environment, inputs.release) if inputs.rollback or inputs.removal else ()
+    if (handover := handed_over_at(s)) is not None and not may_take_back(s, handover):
+        given_away = (application,)
     if not given_away:
         return None
     return denied(

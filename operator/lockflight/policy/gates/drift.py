@@ -5,6 +5,7 @@ from datetime import datetime
 from lockflight.api import reasons
 from lockflight.api.environment_rules import DriftMode
 from lockflight.policy.changes.back_out import back_out
+from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.queue import redeploys_current_release
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.live.manifest_comparison import Drift, describe_differences
@@ -29,9 +30,12 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     if not drift.digest:
         if drift.unfinished:
             return passed(f"not compared, because the last Helm action did not succeed: {', '.join(drift.unfinished)}")
-        return passed(
-            "what runs is what was last promoted" if drift.revisions else "nothing has been promoted here yet"
+        nothing = (
+            "not compared, because it was handed over or left behind"
+            if is_unwatched(s)
+            else "nothing has been promoted here yet"
         )
+        return passed("what runs is what was last promoted" if drift.revisions else nothing)
     return _drifted(inputs, drift, now)
 
 

@@ -1,6 +1,6 @@
 """Gate ReviewDebt: no debt of an earlier emergency, and no review of an unauthorized change, is overdue here."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -8,7 +8,7 @@ from lockflight.api.change_records import Bypass
 from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import WaitingFor
-from lockflight.policy.changes.emergency import acceptance, is_emergency, next_due_date, overdue_debts
+from lockflight.policy.changes.emergency import acceptance, is_emergency, next_due_date, open_debts, overdue_debts
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
 from lockflight.policy.terms.commands import review_command
@@ -25,18 +25,21 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
     other_changes = [
         c for c in inputs.snapshot.changes_with_debts if change is None or c.metadata.uid != change.metadata.uid
     ]
-    if any(overdue_debts(each, now) for each in other_changes):
-        return _overdue(other_changes, now)
+    # After a handover, no gate would ask for them, not even if the application goes on under another name.
+    hands_over = inputs.snapshot.promotion.spec.hands_over
+    due = {
+        c.metadata.name: debts
+        for c in other_changes
+        if (debts := open_debts(c) if hands_over else overdue_debts(c, now))
+    }
+    if due:
+        return _overdue(other_changes, due, now)
     times = [due_at for c in other_changes if (due_at := next_due_date(c, now)) is not None]
     return passed("no reviews or other debts are overdue", retry_at=min(times, default=None))
 
 
-def _overdue(changes: Sequence[ChangeRequest], now: datetime) -> Verdict:
+def _overdue(changes: Sequence[ChangeRequest], overdue: Mapping[str, Sequence[Debt]], now: datetime) -> Verdict:
     """Lists all overdue debts, and names the command for the first change that has some."""
-    overdue: dict[str, list[Debt]] = {}
-    for change in changes:
-        for debt in overdue_debts(change, now):
-            overdue.setdefault(change.metadata.name, []).append(debt)
     owed = "; ".join(
         f"change {name} still owes {', '.join(describe_debt(debt, now) for debt in debts)}"
         for name, debts in overdue.items()

@@ -141,11 +141,11 @@ class PlanDifference:
 
 
 def compare_with_plan(
-    running: Sequence[Footprint], plan: Plan, *, before: str, after: str, taken_from: Sequence[str] = ()
+    running: Sequence[Footprint], plan: Plan, *, before: str, after: str, takeovers: Iterable[str] = ()
 ) -> PlanDifference:
     """Compare what is running with ``plan``. ``before`` (may be empty) and ``after`` are application versions.
 
-    ``taken_from``: the other applications under whose names it runs so far.
+    ``takeovers`` say whose it is so far, if it is not the running application.
     """
     if plan.hands_over:
         running = ()
@@ -154,7 +154,7 @@ def compare_with_plan(
     old = {p.name: _with_planned_hook_names(p, new.get(p.name)) for p in running}
     unstable = tuple(name for name, part in new.items() if part.unstable and not part.only_hooks_are_random)
     charts: list[VersionChange] = []
-    replaced = [f"takes over what runs as application {name}" for name in taken_from]
+    replaced = [] if plan.removes else list(takeovers)
     values: list[tuple[str, str]] = []
     objects: list[ObjectChange] = []
     for name in sorted(old.keys() | new.keys()):
@@ -200,7 +200,7 @@ def compare_with_plan(
         wildcard_roles=_reach(old, new, lambda part: part.wildcard_roles),
         # To remove a role takes rights away, but to remove an object from kube-system can break the cluster.
         further_objects=_reach(old, new, lambda part: part.further_objects, with_removed=True),
-        first=not running,
+        first=not running and not plan.hands_over,
         steps=tuple(f"step {step.name}, taken by others ({step.role}): {step.description}" for step in plan.steps),
     )
 

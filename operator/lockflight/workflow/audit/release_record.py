@@ -10,6 +10,7 @@ from lockflight.api.release import EarlierPassage, Release
 from lockflight.api.release_record import AdverseEvent, RecordedPromotion
 from lockflight.policy.approvals.lasting import earlier_passage
 from lockflight.policy.changes.adverse import adverse_entries, standing_events
+from lockflight.policy.environments.handovers import predecessors
 from lockflight.workflow.audit.adverse_events import fates_of, shown_events
 from lockflight.workflow.runtime.deps import Deps
 
@@ -48,6 +49,12 @@ async def recorded_promotions(deps: Deps, environment: Environment, application:
     meta = environment.metadata
     promotions = (await deps.audit.release_records(meta.namespace)).promotions(application, meta.name)
     return tuple(each for each in promotions if each.started_at >= (meta.creation_timestamp or each.started_at))
+
+
+async def recorded_in_target(deps: Deps, environment: Environment, release: Release) -> tuple[RecordedPromotion, ...]:
+    """Those of the release's application and, while it is renamed, before them those of its old name."""
+    names = (*predecessors(environment, release), release.spec.application)
+    return tuple([each for name in names for each in await recorded_promotions(deps, environment, name)])
 
 
 async def earlier_passages(deps: Deps, release: Release) -> tuple[EarlierPassage, ...]:

@@ -29,7 +29,7 @@ from lockflight.policy.changes.risk import (
 )
 from lockflight.policy.changes.standard import PatternTarget
 from lockflight.policy.changes.strategies import Reversal
-from lockflight.policy.environments.handovers import predecessors
+from lockflight.policy.environments.handovers import describe_takeovers
 from lockflight.policy.environments.running import TargetHistory, only_on_record
 from lockflight.policy.environments.starting_point import has_withheld_secrets
 from lockflight.policy.environments.targets import obsolete_helm_releases
@@ -65,7 +65,7 @@ from lockflight.policy.terms.plan import Plan, PlannedComponent, PlanProblem, Re
 from lockflight.policy.terms.verdicts import Verdict
 from lockflight.ports.errors import PortError
 from lockflight.ports.helm import HelmJob, RenderError
-from lockflight.workflow.audit.release_record import recorded_promotions
+from lockflight.workflow.audit.release_record import recorded_in_target
 from lockflight.workflow.gather import gatherer, selftest
 from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import look_up_ahead
@@ -266,7 +266,7 @@ async def _assess_target(  # noqa: PLR0913
     siblings = deps.store.siblings(stack, application)
     if not removes:
         promotions, siblings = with_former_names(deps, environment, release, promotions)
-    recorded = await recorded_promotions(deps, environment, application)
+    recorded = await recorded_in_target(deps, environment, release)
     failed, ended = failure_history(promotions, environment.metadata.name, ignored_promotions, recorded)
     earlier = (*promotions, *orphaned_promotions(deps, stack, environment.metadata.name))
     tiers = {e.metadata.name: e.spec.tier for e in deps.store.list(Environment, stack)}
@@ -345,7 +345,7 @@ async def _assess_adoption(  # noqa: PLR0913
     promotions = deps.store.by_index(
         Promotion, Index.PROMOTIONS_INTO_TARGET, meta.namespace, target_value(application, meta.name)
     )
-    recorded = await recorded_promotions(deps, environment, application)
+    recorded = await recorded_in_target(deps, environment, release)
     failed, ended = failure_history(promotions, meta.name, ignored_promotions, recorded)
     difference = nothing_changes(release)
     facts = Facts(
@@ -402,7 +402,9 @@ async def _compare_with_running(
     running = await running_with_definitions(deps, running, plan, rollback=goes_back(before, after))
     if isinstance(running, PlanProblem):
         return running.message
-    return compare_with_plan(running, plan, before=before, after=after, taken_from=predecessors(environment, release))
+    return compare_with_plan(
+        running, plan, before=before, after=after, takeovers=describe_takeovers(environment, release)
+    )
 
 
 def _joined(parts: Iterator[str]) -> str:

@@ -28,7 +28,7 @@ from lockflight.policy.approvals.evidence import attestations_to_verify
 from lockflight.policy.approvals.lasting import rejection_subject
 from lockflight.policy.changes.adverse import was_deployed_since, with_voiding_events
 from lockflight.policy.changes.risk import running_digest
-from lockflight.policy.environments.handovers import former_names, was_handed_over
+from lockflight.policy.environments.handovers import is_unwatched
 from lockflight.policy.environments.settings import drift_mode
 from lockflight.policy.environments.starting_point import lost_starting_point
 from lockflight.policy.environments.waves import (
@@ -50,7 +50,7 @@ from lockflight.policy.terms.helm_history import replaced_revisions
 from lockflight.policy.terms.plan import Plan, PlanProblem, Ref, Revision, deployer_user
 from lockflight.policy.terms.rights import Signature
 from lockflight.ports.errors import GoneError, PortError, RefusedError, UnreachableError
-from lockflight.workflow.audit.release_record import adverse_events, recorded_promotions
+from lockflight.workflow.audit.release_record import adverse_events, recorded_in_target
 from lockflight.workflow.gather import clusters, live_objects, selftest
 from lockflight.workflow.gather.adoption import find_adoption_problem
 from lockflight.workflow.gather.artifacts import with_artifact_facts
@@ -334,7 +334,7 @@ async def _with_record(deps: Deps, s: Snapshot) -> Snapshot:
     people_decide = s.change is not None or (s.effective.spec.exit is not None and s.effective.spec.exit.sign_offs)
     return replace(
         s,
-        recorded_promotions=await recorded_promotions(deps, s.environment, s.release.spec.application),
+        recorded_promotions=await recorded_in_target(deps, s.environment, s.release),
         adverse_events=await adverse_events(deps, s.release, s.change) if people_decide else (),
         rejected_changes=await _recorded_rejections(deps, s, s.release),
     )
@@ -563,9 +563,7 @@ async def _compare_with_live(
         # The promotion is changing the target right now.
         return None
     application = release.spec.application
-    place = application, environment.target_namespace(application)
-    is_copy = any((row.application, row.namespace) == place for row in environment.status.left_behind or ())
-    if is_copy or was_handed_over(snapshot) or former_names(environment, release):
+    if is_unwatched(snapshot):
         # Nothing is watched there, so a difference would have no record that people could accept.
         return Drift()
     if not fresh:
