@@ -602,8 +602,8 @@ CASES = [
         "Release",
         "spec",
         "releaseNames gives two components the same Helm release in one environment",
-        {"spec.components.0.releaseNames": {"uat": "billing"}},
-        {"spec.components.0.releaseNames": {"uat": "billing"}, "spec.components.1.releaseName": "billing"},
+        {"spec.components.0.releaseNames": {"production": "billing"}},
+        {"spec.components.0.releaseNames": {"production": "billing"}, "spec.components.1.releaseName": "billing"},
     ),
     Case(
         "ChangeRequest",

@@ -60,7 +60,8 @@ class Company:
             options = (
                 f"{self.publish(chart, version)} --version {version} --plain-http -n {namespace} --create-namespace"
             )
-            self.run("\n".join(f"helm install {name} {options} {own} --wait" for name, own in services.items()))
+            commands = (f"helm install {name} {options} {own} --wait" for name, own in services.items())
+            self.run("\n".join((f"suffix={namespace.removeprefix('pay-')}", *commands)))
 
     def pods(self) -> set[str]:
         return set(self.run("kubectl get pods -A -o jsonpath='{.items[*].metadata.uid}'").split())
@@ -119,8 +120,10 @@ def take_a_train_and_roll_back(company: Company) -> None:
     for file in (company.folder / "adopted/values/payments").iterdir():
         file.write_text(file.read_text().replace(WITHHELD, "rotated"))
     values = " ".join(f"--env-values {name}=adopted/values/payments/{name}.yaml" for name in ENVIRONMENTS)
-    running = "kubectl -n pay-prod get secret/payments-login deployment/payments -o jsonpath='{..data}{..template}'"
-    adopted = company.run(running)
+    running = (
+        "kubectl -n pay-prod get secret/payments-prod-login deploy/payments-prod -o jsonpath='{..data}{..template}'"
+    )
+    adopted, helm_releases = company.run(running), company.run("helm list -Aq")
     company.run(f"""
         keep={company.publish(company.folder / "chart", "1.4.0")} build 1.4.0 {values}
         report payments-1.4.0
@@ -132,6 +135,7 @@ def take_a_train_and_roll_back(company: Company) -> None:
         as jo promote payments-1.4.0 --env production --wait --timeout 3m
     """)
     assert "1.4.0" in company.run(running)
+    assert company.run("helm list -Aq") == helm_releases
     company.run("as jo rollback payments --env production --yes")
     company.run("kubectl -n payments wait lfpromo --all --for=jsonpath={.status.phase}=Succeeded --timeout=3m")
     assert company.run(running) == adopted
@@ -158,7 +162,7 @@ def leave(company: Company) -> None:
 
 
 def test_a_team_is_adopted_without_a_restart_and_goes_on_from_there(company: Company) -> None:
-    company.install(company.folder / "chart", dict.fromkeys(("payments", "web"), f"--set login={PASSWORD}"))
+    company.install(company.folder / "chart", dict.fromkeys(("payments-$suffix", "web"), f"--set login={PASSWORD}"))
     adopt_as_documented(company)
     take_a_train_and_roll_back(company)
     leave(company)
