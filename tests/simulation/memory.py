@@ -81,7 +81,7 @@ class MemoryStage(HubStage):
         self.error_rates: list[tuple[datetime, str | None, float | None]] = []
         """Since when, in which cluster (None: everywhere), and which value (None: no data)."""
         self.has_backup = False
-        self._applied_by_tools: dict[tuple[str, str], tuple[int, Manifest]] = {}
+        self._applied_by_tools: dict[tuple[str, str], tuple[int, list[Manifest]]] = {}
         """By address and name, with the number of revisions at that time."""
         self._archive, self._manifests = FakeArchive(), FakeManifests(self.cluster)
         self._new_process()
@@ -106,10 +106,10 @@ class MemoryStage(HubStage):
     def _live(self, address: str) -> Mapping[Ref, Mapping[str, Any]]:
         helm = self.world.helm
         live = dict(helm.live(address))
-        for (where, name), (revisions, obj) in self._applied_by_tools.items():
+        for (where, name), (revisions, objects) in self._applied_by_tools.items():
             later = helm.history(where, name)[revisions:]
             if where == address and not any(each.job and each.revision.status == "deployed" for each in later):
-                live[ref_of(obj, address)] = obj
+                live |= {ref_of(obj, address): obj for obj in objects}
         scaled = {
             ref: {**obj, "spec": obj["spec"] | {"replicas": 9}}
             for ref, obj in live.items()
@@ -125,14 +125,15 @@ class MemoryStage(HubStage):
         live = {ref: obj for ref, obj in self._live(self.address(place)).items() if ref.kind == "Deployment"}
         return {self.without_stack(ref.name): obj["metadata"]["annotations"]["version"] for ref, obj in live.items()}
 
-    async def _apply_by_tool(self, address: str, name: str, deployment: Manifest) -> bool:
+    async def _apply_by_tool(self, address: str, name: str, objects: list[Manifest]) -> bool:
+        deployment, *others = sorted(objects, key=lambda obj: obj["kind"] != "Deployment")
         annotations = deployment["metadata"]["annotations"]
         async with self.witness.action(address, name, annotations["version"]) as attempt:
             attempt.succeeded = not self.world.helm._failures.pop(name, None) and annotations["fails"] == "False"
             if attempt.succeeded:
                 ready = dict.fromkeys(_READY, deployment["spec"]["replicas"])
                 revisions = len(self.world.helm.history(address, name))
-                self._applied_by_tools[address, name] = revisions, deployment | {"status": ready}
+                self._applied_by_tools[address, name] = revisions, [deployment | {"status": ready}, *others]
             return attempt.succeeded
 
     def overwritten(self, address: str, helm_release: str) -> None:

@@ -177,6 +177,23 @@ HISTORIES = {
         *shipped("1.1.0", "second"),
         step("wait", minutes=3 * 60),
     ),
+    "a watch period gets all its values after the same release has backed out": (
+        Rules(watch=True),
+        *shipped("1.0.0", "first"),
+        step("fail", component="app"),
+        *promoted("1.0.0", "second"),
+        step("wait", minutes=30),
+    ),
+    **{
+        f"{deployer} deploys a claim, which the next release may delete": (
+            Rules(deployer=deployer),
+            *shipped("1.0.0", "first", claim="has"),
+            *shipped("1.1.0", "second"),
+            *shipped("1.2.0", "third", claim="may delete"),
+            step("wait", minutes=15),
+        )
+        for deployer in ("ArgoCD", "Flux")
+    },
     "a rollback by hand during a Helm test": (
         Rules(smoke_test=True),
         *shipped("1.0.0", "first"),

@@ -21,8 +21,8 @@ from tests.simulation.judge import targets
 from tests.simulation.witness import Witness
 
 Manifest = dict[str, Any]
-Apply = Callable[[str, str, Manifest], Awaitable[bool]]
-"""Applies the Deployment of a component in a namespace, and returns whether that worked."""
+Apply = Callable[[str, str, list[Manifest]], Awaitable[bool]]
+"""Applies the objects of a component in a namespace, and returns whether that worked."""
 
 
 _PASSWORD = "the password of the database"
@@ -136,5 +136,4 @@ class Tools(FakeTools):
         }
 
     async def _pull_and_apply(self, site: Site, repository: str, digest: str) -> bool:
-        (deployment,) = unpacked(self.registry[f"{repository}@{digest}"])
-        return await self._apply(site.namespace, site.helm_release, deployment)
+        return await self._apply(site.namespace, site.helm_release, unpacked(self.registry[f"{repository}@{digest}"]))

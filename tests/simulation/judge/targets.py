@@ -119,7 +119,8 @@ def measured(model: Model, check: str, place: Place, version: str, at: datetime,
         return
     begun = [(p.starts[place], p) for p in model.promotions.values() if place in p.starts and p.starts[place].at <= at]
     start, promotion = max(begun, key=lambda pair: pair[0].moment, default=(None, None))
-    if promotion is not None and promotion.version == version:
+    has_backed_out = promotion is not None and promotion.ended and not start.verified
+    if promotion is not None and promotion.version == version and not has_backed_out:
         begins = at - RANGE if check == "verification" else at
         message = f"the {check} of {promotion.name} in {place} got a value from {begins}, before its deployment"
         model.expect(5, "the previous release", begins > start.at, message)

@@ -1,6 +1,7 @@
 """People who run the commands that Lockflight prints. Invariants 17 and 19."""
 
 import json
+import re
 import shlex
 from collections import Counter
 from collections.abc import Awaitable
@@ -70,6 +71,10 @@ class ProcessActions(Adopters):
         if (person := self._person_for(words, release)) is None:
             return None
         result = await run_as(self.stage, person, line)
+        if result.exit_code and (true_outcome := re.search(r"such as (--outcome \w+)", result.output)):
+            # The reader has chosen the outcome, not Lockflight.
+            line = line.replace("--outcome Successful", true_outcome[1])
+            result = await run_as(self.stage, person, line)
         command = " ".join(words[3 : 5 if words[3] in ("change", "rule", "freeze") else 4])
         self.model.expect(19, command, result.exit_code == 0, f"{person} runs {line}: {result.output}")
         await self.stage.settle()

@@ -165,3 +165,36 @@ async def test_a_hotfix_is_on_no_train_and_owes_no_merge_once_it_is_backed_out(c
     assert ("goes as a hotfix" in report, "To be merged" in report, "2027.03" in report) == (True, False, False)
     await company.until("2027-03-01")
     assert rows(company.read("train", "-o", "json")) == {}
+
+
+async def _fix_from_its_branch(company):
+    source = {"branch": "hotfix/x", "tag": "v1.0.1"}
+    fix = await company.build("payments", "1.0.1", type="Hotfix", basedOn={"name": "payments-1.0.0"}, source=source)
+    await company.run("jo", f"{NEW} {fix} --name first --hotfix PAY-1")
+    return fix
+
+
+@pytest.mark.parametrize("has_second_change", [False, True])
+async def test_nobody_is_told_to_raise_another_change_for_a_hotfix(company, has_second_change):
+    fix = await _fix_from_its_branch(company)
+    if has_second_change:
+        await company.run("jo", f"{NEW} {fix} --name second --hotfix PAY-1")
+    promotion = await company.promote(fix, "production" if has_second_change else "uat")
+    await company.settle()
+
+    said = await company.run("jo", f"why {promotion}")
+
+    assert "BranchOnlyForFixes" in said
+    assert "change new" not in said
+    assert "no open change confirms" not in said
+
+
+async def test_the_route_of_an_ended_promotion_gives_no_outdated_advice(company):
+    promotion = await company.promote(await _fix_from_its_branch(company), "uat")
+    await company.settle()
+    assert "route: takes the usual route (not exempt" in await company.run("jo", f"why {promotion}")
+
+    await company.edit("Promotion", promotion, abort=True)
+    await company.settle()
+
+    assert "route: the usual one, because" in await company.run("jo", f"why {promotion}")

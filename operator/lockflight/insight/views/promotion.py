@@ -234,6 +234,8 @@ def next_step(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRe
         step = _READ_AGAIN
     if _RAISE in step and (others := _other_open_changes(promotion, changes)):
         step = f"another change is open for this release ({', '.join(others)}); {_how_to_switch(promotion)}"
+    if "--hotfix DEFECT" in step and (claims := _open_hotfix_changes(promotion, changes)):
+        step = f"see what its change lacks: lockflight -n {{stack}} why {claims[0]}"
     incomplete = [other.name for other in promotion.status.gates if other.reason in _NEEDS_EDIT]
     if gate.reason == reasons.APPROVALS_MISSING and incomplete:
         return (
@@ -272,6 +274,13 @@ def _other_open_changes(promotion: Promotion, changes: Iterable[ChangeRequest]) 
         and not (each.status.phase is not None and each.status.phase.ended)
         and all(use.environment != environment for use in each.status.used_by)
     )
+
+
+def _open_hotfix_changes(promotion: Promotion, changes: Iterable[ChangeRequest]) -> list[str]:
+    """The names of the unused changes that call the promotion's release a hotfix, for any environment."""
+    own = (each for each in changes if each.spec.release == promotion.spec.release_ref.name and each.spec.hotfix)
+    unused = (each for each in own if not each.status.used_by)
+    return sorted(each.metadata.name for each in unused if not (each.status.phase and each.status.phase.ended))
 
 
 def _how_to_switch(promotion: Promotion) -> str:

@@ -170,8 +170,10 @@ def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteReques
     if s.enables(RouteKind.ROLLBACK) and _goes_back(s, release):
         return Route(kind=RouteKind.ROLLBACK, authority="it returns to an earlier version", needs_train=False)
     if not refused and release.spec.type is ReleaseType.HOTFIX:
-        problem = wrong_base(s) or f"no open change confirms that {release.metadata.name} is a hotfix"
-        return Route(request=RouteRequest(kind=RouteKind.HOTFIX, problem=problem))
+        problem = f"no open change confirms that {release.metadata.name} is a hotfix"
+        if len(s.changes) > 1:
+            problem = "several changes match: see gate ChangeControl"
+        return Route(request=RouteRequest(kind=RouteKind.HOTFIX, problem=wrong_base(s) or problem))
     return Route(request=next(iter(refused), None))
 
 

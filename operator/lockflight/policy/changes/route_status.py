@@ -40,9 +40,13 @@ def describe_route(
     Old versions recorded no route, so the train is named only for an open promotion, or for a way that ``is_ahead``.
     """
     if promotion is not None:
-        if promotion.status.route is not None:
-            return promotion.status.route.message
-        has_ended = promotion.status.phase is not None and promotion.status.phase.final
+        route, phase = promotion.status.route, promotion.status.phase
+        has_ended = phase is not None and phase.final
+        if route is not None and has_ended and route.requested and route.kind is RouteKind.TRAIN and not route.change:
+            # The message says what to do for the other route, which may have been done since.
+            return "the usual one, because the one that was asked for was not permitted at the time"
+        if route is not None:
+            return route.message
         if has_ended or promotion.spec.action is not Action.DEPLOY:
             return None
     if release is None:
