@@ -1154,6 +1154,10 @@ spec:
                           description: Number of commits that the Git server has confirmed.
                           format: int64
                           type: integer
+                        dropping:
+                          description: Pull requests that may undo earlier changes unseen.
+                          format: int64
+                          type: integer
                         exempt:
                           description: Commits that need no review.
                           format: int64

@@ -1808,6 +1808,15 @@ spec:
                             type: string
                           maxItems: 100
                           type: array
+                        dropping:
+                          description: 'Merge commits of further pull requests that may have brought changes without keeping
+                            them: those of since, or any if the server does not tell what the revision''s branch had.'
+                          items:
+                            maxLength: 64
+                            pattern: ^[0-9a-f]{40}([0-9a-f]{24})?$
+                            type: string
+                          maxItems: 6400
+                          type: array
                         gap:
                           description: 'Diverged: the revision lacks since, and branching does not explain that. TooLong:
                             not all commits were read. NotCompared: the server keeps failing to compare the two, and is

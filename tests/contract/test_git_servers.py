@@ -3,7 +3,7 @@
 import pytest
 
 from lockflight.ports.errors import GoneError
-from lockflight.ports.git_servers import Decision
+from lockflight.ports.git_servers import Decision, Heads
 from tests.fakes.git_server import FakeGitServer
 from tests.git_stand_ins import GitHubStandIn, GitLabStandIn
 
@@ -111,8 +111,8 @@ class GitServerContract:
         fix, later = repository.change(), repository.push("main", "dana")
         repository.move("cut", later, "dana")
         facts = await server.repository(repository.path)
-        assert await server.heads(facts, "main", {side, fix}) == [fix, repository.first]
-        assert await server.heads(facts, "cut", {fix, later}) == [later]
+        assert await server.heads(facts, "main", {side, fix}) == Heads((fix, repository.first), is_complete=True)
+        assert await server.heads(facts, "cut", {fix, later}) == Heads((later,), is_complete=True)
         assert [await server.keeps_changes(facts, side, fix, each) for each in (later, side)] == [True, False]
 
     async def test_a_merge_by_hand_is_not_what_was_reviewed(self, server, repository):

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Literal
 
 from lockflight.ports.errors import GoneError, PortError
-from lockflight.ports.git_servers import Author, Commit, Decision, PullRequest, PushedFiles, Repository, Review
+from lockflight.ports.git_servers import Author, Commit, Decision, Heads, PullRequest, PushedFiles, Repository, Review
 
 MergeStyle = Literal["merge", "squash", "rebase", "fast-forward", "by-hand"]
 """``by-hand``: somebody pushes a merge commit with further changes, and the server shows the pull request as merged."""
@@ -260,11 +260,12 @@ class FakeGitServer:
         files = self._find(repository.path).files
         return files(head) - files(base) <= files(result)
 
-    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Sequence[str]:
+    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Heads:
         pushes = [
             each for each in self._find(repository.path).pushes if each.branch == branch and each.after in commits
         ]
-        return list(dict.fromkeys(sha for each in reversed(pushes) for sha in (each.after, each.before) if sha))
+        heads = (sha for each in reversed(pushes) for sha in (each.after, each.before) if sha)
+        return Heads(tuple(dict.fromkeys(heads)), is_complete=True)
 
     async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:
         found = self._find(repository.path)

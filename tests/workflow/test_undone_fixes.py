@@ -1,22 +1,28 @@
 """A pull request into develop brings a fix of main and undoes it, so that its reviewers see neither. With real git."""
 
 import re
+from dataclasses import replace
 
 import pytest
 
 from lockflight.adapters.git_servers.contents import keeps_lines
+from lockflight.connector import undoing
+from lockflight.insight.custody.report import WHOLE_TRAIL, custody_of
+from lockflight.policy.custody.line import custody_to_discuss
 from tests.real_git import RealServer
 from tests.workflow.custody import Audited
 from tests.workflow.test_branching import merge, verdict
+from tests.workflow.test_custody import stored
 from tests.workflow.world import INTEGRATION
 
 REFUSAL = "may undo changes of the release's branch"
+REMARK = "pull request 2 may undo earlier changes without showing that to its reviewers"
 
 
 @pytest.fixture
 async def bank(fake, tmp_path):
     made = Audited(fake, RealServer(tmp_path))
-    await fake.environment("production", made.production())
+    await fake.environment("production", made.production(branches=["main", "release/*"]))
     made.repository.move("develop", made.repository.first, "dana")
     return made
 
@@ -76,6 +82,65 @@ async def test_gate_and_audit_name_the_commit_with_which_main_loses_the_fix(bank
     await bank.settle()
     commits = (await bank.report())["deployments"][-1]["commits"]
     assert {each["id"]: each["review"] for each in commits if each["review"] != "Reviewed"} == {losing: "Waived"}
+
+
+def forget_pushes(repository, *heads):
+    repository.pushes = [each for each in repository.pushes if each.branch != "main" or each.after not in heads]
+
+
+@pytest.mark.parametrize(
+    ("way", "missing"), [("ours", "both"), ("branch and revert", "the fix"), ("edit of the next line", "both")]
+)
+async def test_a_fast_forward_hides_nothing_if_the_log_lacks_pushes(bank, way, missing):
+    fixed = fix(repository := bank.repository)
+    work(repository, way)
+    last = to_main(repository, "fast-forward")
+    forget_pushes(repository, fixed, last if missing == "both" else fixed)
+    assert ("Succeeded" if way == "edit of the next line" else REFUSAL) in await verdict(bank)
+
+
+async def remarks(bank, branch="main"):
+    """Deploys the branch. Returns whether the approvers, the gate, and the audit say what was not checked."""
+    release = await bank.release("1.0.0", bank.repository.branches[branch], source={"branch": branch})
+    name = await bank.propose(release)
+    line = "".join(custody_to_discuss(await stored(bank, name)))
+    await bank.world.approve(name)
+    await bank.world.promote(release, "production", name=name)
+    await bank.settle()
+    assert await bank.world.phase(name) == "Succeeded"
+    message = await bank.message(name)
+    assert ("all reviewed" in message) is not (REMARK in message)
+    listed = [(each["kind"], each["details"]) for each in (await bank.report())["exceptions"]]
+    return ["1 pull request may undo earlier changes" in line, REMARK in message, ("NotChecked", REMARK) in listed]
+
+
+@pytest.mark.parametrize("way", ["ours", "merge and revert", "edit of the next line"])
+async def test_a_new_branch_that_has_the_commit_of_a_fix_without_its_changes_is_listed(bank, way):
+    fix(repository := bank.repository)
+    assert await verdict(bank, "0.9.0") == "Succeeded"
+    repository.move("release/1.0", work(repository, way), "dana")
+    assert await remarks(bank, "release/1.0") == [way != "edit of the next line"] * 3
+
+
+@pytest.mark.parametrize("style", ["merge", "fast-forward"])
+async def test_a_fix_that_is_undone_on_its_way_back_to_main_is_listed(bank, style):
+    repository = bank.repository
+    repository.move("release/0.9", repository.first, "sam")
+    fix(repository, "release/0.9")
+    assert await verdict(bank, "0.9.0", "release/0.9") == "Succeeded"
+    repository.push("back", "dana", start="release/0.9", line=3, text="line")
+    merge(repository, "back", approver="rita", style=style)
+    await bank.release("1.0.0-rc.1")
+    await bank.settle()
+    assert await remarks(bank) == [True] * 3
+
+
+async def test_what_is_too_much_to_ask_without_the_log_is_listed(bank, monkeypatch):
+    monkeypatch.setattr(undoing, "_MAX_LOOKUPS", 1)
+    fixed = fix(repository := bank.repository)
+    work(repository, "ours")
+    forget_pushes(repository, fixed, to_main(repository, "fast-forward"))
+    assert await remarks(bank) == [True] * 3
 
 
 async def test_a_merge_of_the_feature_branch_itself_hides_nothing(bank):
@@ -147,6 +212,8 @@ async def test_a_release_branch_may_correct_a_feature_and_go_back_to_develop(ban
     merge(repository, "develop")
     assert (await verdict(bank)).endswith("all reviewed")
     assert await bank.world.phase(promotion) == "Succeeded"
+    audited = custody_of(replace(WHOLE_TRAIL, tier=None), bank.world.records()).deployments
+    assert {commit.review for each in audited for commit in each.commits} == {"Reviewed"}
 
 
 @pytest.mark.parametrize(

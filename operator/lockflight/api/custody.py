@@ -13,6 +13,7 @@ class ReviewCounts(Schema):
     unreviewed: int = Field(0, description="Commits without the required review, even if that was waived.")
     exempt: int = Field(0, description="Commits that need no review.")
     has_gap: bool = Field(False, description="true: not all commits since what runs are known.")
+    dropping: int | None = Field(None, description="Pull requests that may undo earlier changes unseen.")
 
 
 class BuildCounts(Schema):

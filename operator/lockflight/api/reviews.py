@@ -183,6 +183,11 @@ class Join(Schema):
         description="Merge commits of pull requests into other branches that have brought changes of the revision's "
         "branch, and may not have kept them.",
     )
+    dropping: Annotated[tuple[CommitId, ...], Field(max_length=MAX_RANGES * MAX_MERGES)] | None = Field(
+        None,
+        description="Merge commits of further pull requests that may have brought changes without keeping them: those "
+        "of since, or any if the server does not tell what the revision's branch had.",
+    )
 
 
 class SourceReading(Schema):
@@ -254,6 +259,8 @@ class ReviewedRange(Schema):
     readings: tuple[str, ...] = ()
     """Only in audit records: the digests of the readings that were joined."""
     dropped: tuple[CommitId, ...] | None = None
+    dropping: tuple[int, ...] | None = None
+    """The numbers of the pull requests that may undo earlier changes unseen, and close no gate. See Join."""
 
     @property
     def unreviewed(self) -> tuple[ReviewException, ...]:

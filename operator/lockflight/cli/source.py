@@ -25,7 +25,8 @@ from lockflight.cli.tickets import end_with_summary, login_in, show_finding
 from lockflight.insight.doctor.survey import Finding, Level
 from lockflight.policy.approvals.required import is_among
 from lockflight.policy.source.chain import Chain, History, authors_in
-from lockflight.policy.source.commits import JudgedCommit, judge_commits
+from lockflight.policy.source.commits import JudgedCommit, dropping_pull_requests, judge_commits
+from lockflight.policy.source.messages import describe_dropping
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.git_refs import is_pattern
 from lockflight.policy.terms.persons import BUILT_IN
@@ -241,6 +242,8 @@ def _reviews(chain: Chain, rule: Reviews, branches: Sequence[str]) -> Iterator[F
     judged = judge_commits(merges, rule, branches, undoing=chain.undoing)
     deciding = {each.through.commits[0]: each for each in judged.values() if each.through is each.merge}
     yield from sorted(map(_verdict, deciding.values()), key=lambda finding: finding.level is Level.OK)
+    for number in dropping_pull_requests(chain.dropping, judged):
+        yield Finding("review", Level.WARNING, describe_dropping([number]))
     authors = dict.fromkeys(authors_in(merges))
     if authors:
         yield Finding("authors", Level.OK, f"barred from deciding: {', '.join(authors)}")

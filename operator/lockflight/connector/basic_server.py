@@ -8,6 +8,7 @@ from lockflight.ports.git_servers import (
     MAX_COMMITS,
     Commit,
     GitServer,
+    Heads,
     PullRequest,
     PushedFiles,
     Repository,
@@ -82,10 +83,10 @@ class BasicServer:
         del repository, one, other
         return ()
 
-    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Sequence[str]:
+    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Heads:
         """Unknown."""
         del repository, branch, commits
-        return ()
+        return Heads()
 
     async def is_clean_merge(self, repository: Repository, commit: Commit) -> bool:
         """Never certain."""

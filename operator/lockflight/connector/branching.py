@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from lockflight.api.reviews import SourceReading, branch_ref
-from lockflight.connector.commit_reading import LastingError, Questions
+from lockflight.connector.commit_reading import LastingError, Questions, parents_in
 from lockflight.policy.source.graph import first_parent_line, walk
 from lockflight.policy.terms.git_refs import is_pattern, matches_branch
 from lockflight.ports.git_servers import Commit
@@ -46,7 +46,7 @@ async def is_branching(
 async def _is_whole(questions: Questions, base: str, since: str, dropped: Mapping[str, Commit]) -> bool:
     """Whether the merge base is no state from the middle of a pull request, which nobody has reviewed."""
     server, repository = questions.server, questions.repository
-    line = first_parent_line(since, lambda sha: dropped[sha].parents if sha in dropped else None)[0]
+    line = first_parent_line(since, parents_in(dropped))[0]
     end = next(iter(dropped[line[-1]].parents), None)
     if end == base:
         is_in_rebase = await _is_in_rebase(questions, base, dropped)
@@ -82,7 +82,7 @@ async def _is_in_merged_branch(
     """Whether a pull request has brought it, and only a pushed merge has made it one of the first parents ``line``."""
     server, repository = questions.server, questions.repository
     descendants, is_brought = {base}, False
-    for sha in reversed(walk(line[0], lambda sha: dropped[sha].parents if sha in dropped else None)[0]):
+    for sha in reversed(walk(line[0], parents_in(dropped))[0]):
         commit = dropped[sha]
         if descendants.isdisjoint(commit.parents):
             continue

@@ -24,6 +24,7 @@ from lockflight.ports.errors import BusyError, GoneError, PortError
 from lockflight.ports.git_servers import (
     Author,
     Commit,
+    Heads,
     PullRequest,
     ReadsAllCommits,
     Repository,
@@ -91,6 +92,12 @@ class CommitReader:
         """The others came in with a pull request from a branch where reviews do not count."""
         self._branches: dict[str, set[str]] = defaultdict(set)
         """By commit: the branches where reviews count that have it as a first parent."""
+        self._line = set(first_parent_line(self._request.revision, parents_in(commits))[0])
+        self._own_branches: set[str] = set()
+        self._unfollowed: dict[str, str] = {}
+        """The branches that the rules name, each with the commit after which it is read when it is needed."""
+        self._heads: dict[str, set[str]] = {}
+        """By such a branch: where it has been."""
         self._in_fast_forward: set[str] = set()
         self._updates: set[str] = set()
         self._pushers: dict[str, str] = {}
@@ -104,17 +111,16 @@ class CommitReader:
 
     async def merges(self, since: str, own_branches: Sequence[str]) -> AsyncIterator[Merge]:
         """What the history lacks, each before its parents. ``own_branches`` contain the revision."""
+        self._own_branches = set(own_branches)
+        self._unfollowed = {branch: since for branch in self._request.branches if not is_pattern(branch)}
         if any(commit.parents[1:] for commit in self._commits.values()):
-            for branch in self._request.branches:
-                if not is_pattern(branch) and branch not in own_branches:
-                    await self._follow_branch(branch, since)
+            await self._follow_branches()
         done: set[str] = set()
-        line = set(first_parent_line(self._request.revision, partial(_parents, self._commits))[0])
-        for sha in walk(self._request.revision, partial(_parents, self._commits))[0]:
+        for sha in walk(self._request.revision, parents_in(self._commits))[0]:
             if sha in done:
                 continue
             is_asked = sha in self._to_ask and sha not in self._in_fast_forward
-            doubt = None if is_asked and sha in line else await self._doubt(sha)
+            doubt = None if is_asked and sha in self._line else await self._doubt(sha)
             merge = self._stored(sha, is_asked=is_asked or doubt is not None)
             if merge is None:
                 merge = await self._read(self._commits[sha], doubt, is_asked=is_asked)
@@ -127,7 +133,7 @@ class CommitReader:
             if merge.pull_request:
                 done.update(merge.commits[merge.commits.index(sha) :])
             if is_asked:
-                self._follow_parents(merge, self._commits[sha])
+                await self._follow_parents(merge, self._commits[sha])
             self._pass_on_unlisted(merge, self._commits[sha])
 
     async def _doubt(self, sha: str) -> str | None:
@@ -154,29 +160,56 @@ class CommitReader:
             return merge if not is_asked or matches_branch(merge.pull_request.branch, self._request.branches) else None
         return None if is_asked or self._unread_branch or merge.problem or merge.branches or merge.pusher else merge
 
+    async def _follow_branches(self) -> None:
+        for branch, since in list(self._unfollowed.items()):
+            await self._follow_branch(branch, since)
+            del self._unfollowed[branch]
+
     async def _follow_branch(self, branch: str, since: str) -> None:
         if isinstance(self._server, BasicServer):
-            self._unlisted[self._request.revision].add(branch)
+            self._unlisted[self._request.revision] |= {branch} - self._own_branches
             return
 
         async def commits_of_branch() -> tuple[str | None, Mapping[str, Commit]]:
             head = await self._server.branch(self._repository, branch)
+            if head == self._request.revision:
+                return head, self._commits
             return head, await self._server.between(self._repository, since, head) if head else {}
 
         try:
             head, commits = await self._questions.ask(commits_of_branch)
         except (LastingError, GoneError) as error:
-            self._unread_branch = f"it may have been pushed to {branch}, which cannot be read: {error}"[:_MAX_PROBLEM]
+            if branch not in self._own_branches:
+                problem = f"it may have been pushed to {branch}, which cannot be read: {error}"
+                self._unread_branch = problem[:_MAX_PROBLEM]
             return
-        if head is not None:
-            self._follow_line(head, commits, branch)
+        if head is None or commits.keys().isdisjoint(self._commits):
+            return
+        # Once it has caught up with another branch by a fast-forward, its first parents are those of that branch.
+        logged = Heads()
+        with suppress(LastingError):
+            logged = await self._questions.ask(partial(self._server.heads, self._repository, branch, commits))
+        heads = _lasting_heads((head, *logged.commits), commits)
+        self._heads[branch] = set(heads)
+        for each in heads:
+            if branch not in self._branches[each]:
+                self._follow_line(each, commits, branch)
+
+    async def _inherited(self, line: Sequence[str], target: str) -> Sequence[str]:
+        """The oldest commits of a fast-forward into ``target``, which another branch has got without the newest."""
+        await self._follow_branches()
+        for index, sha in enumerate(line[1:], 1):
+            for branch in (self._branches[sha] & self._heads.keys()) - {target}:
+                if sha in self._heads[branch] or branch not in self._branches[line[0]]:
+                    return line[index:]
+        return ()
 
     def _follow_line(self, head: str, commits: Mapping[str, Commit], branch: str) -> None:
-        for sha in first_parent_line(head, partial(_parents, commits))[0]:
+        for sha in first_parent_line(head, parents_in(commits))[0]:
             self._to_ask.add(sha)
             self._branches[sha].add(branch)
 
-    def _follow_parents(self, merge: Merge, commit: Commit) -> None:
+    async def _follow_parents(self, merge: Merge, commit: Commit) -> None:
         """Note which of the older commits have to be asked about."""
         pull = merge.pull_request
         if pull is None:
@@ -186,8 +219,9 @@ class CommitReader:
         if pull.source and matches_branch(pull.source, self._request.branches):
             self._follow_line(pull.head, self._commits, pull.source)
         elif merge.onto:
-            line = first_parent_line(commit.sha, partial(_parents, self._commits))[0]
-            self._in_fast_forward.update(line[: line.index(merge.onto)] if merge.onto in line else line)
+            line = first_parent_line(commit.sha, parents_in(self._commits))[0]
+            line = line[: line.index(merge.onto)] if merge.onto in line else line
+            self._in_fast_forward |= set(line) - set(await self._inherited(line, pull.branch))
 
     async def _read(self, commit: Commit, doubt: str | None, *, is_asked: bool) -> Merge:
         if doubt is not None:
@@ -243,8 +277,9 @@ class CommitReader:
         is_from_review_branch = matches_branch(pull.head_branch, self._request.branches)
         has_merges = any(each.parents[1:] for each in line)
         # The commits of such a fast-forward have histories of their own.
-        is_split = line[1:] and (has_merges or (is_from_review_branch and commit.sha == pull.head))
-        onto = next(iter(line[-1].parents), None) if is_split else None
+        is_split = (line[1:] and has_merges) or await self._may_carry_a_branch(pull, [each.sha for each in line])
+        # It may have begun before this range, and a longer one reuses what is stored.
+        onto = (pull.onto or next(iter(line[-1].parents), None)) if is_split else None
         own = line[:1] if is_split else line
         # The author of a merge that the server has made is whoever pressed the button, often the reviewer.
         is_by_server = pull.is_merged_unchanged and commit.sha != pull.head
@@ -265,6 +300,14 @@ class CommitReader:
             clean=is_clean or None,
         )
 
+    async def _may_carry_a_branch(self, pull: PullRequest, line: Sequence[str]) -> bool:
+        """Whether it is a fast-forward with commits of a branch where reviews count, or with some that run."""
+        if pull.head != line[0] or not pull.commits[1:]:
+            return False
+        if len(line) < len(pull.commits) or matches_branch(pull.head_branch, self._request.branches):
+            return True
+        return bool(await self._inherited(line, pull.base_branch) or self._unread_branch)
+
     async def _pushed(self, commit: Commit) -> Merge:
         merge = self._unasked(commit)
         merge = merge.with_fields(branches=self._branches_of(commit), clean=await self._is_clean(commit) or None)
@@ -275,14 +318,26 @@ class CommitReader:
         return merge.with_fields(pusher=pushed.account[:_MAX_NAME], files=pushed.paths)
 
     def _branches_of(self, commit: Commit) -> tuple[str, ...] | None:
-        return tuple(sorted(self._branches[commit.sha]))[:MAX_REFS] or None
+        implied = self._own_branches if commit.sha in self._line else set()
+        return tuple(sorted(self._branches[commit.sha] - implied))[:MAX_REFS] or None
 
     async def _is_clean(self, commit: Commit) -> bool:
         return bool(commit.parents[1:]) and await self._server.is_clean_merge(self._repository, commit)
 
 
-def _parents(commits: Mapping[str, Commit], sha: str) -> Sequence[str] | None:
-    return commits[sha].parents if sha in commits else None
+def _lasting_heads(heads: Iterable[str], commits: Mapping[str, Commit]) -> list[str]:
+    """Newest first, without those that a force push has taken back."""
+    lasting: list[str] = []
+    for head in (each for each in heads if each in commits):
+        later = lasting[-1] if lasting else head
+        if head in commits[later].parents or head in walk(later, parents_in(commits), {head})[1]:
+            lasting.append(head)
+    return lasting
+
+
+def parents_in(commits: Mapping[str, Commit]) -> Callable[[str], Sequence[str] | None]:
+    """What the walks of ``policy.source.graph`` need."""
+    return lambda sha: commits[sha].parents if sha in commits else None
 
 
 def _facts(pull: PullRequest) -> MergedPullRequest:

@@ -24,8 +24,8 @@ from lockflight.api.reviews import (
 )
 from lockflight.connector.basic_server import BasicServer
 from lockflight.connector.branching import branches_of, is_branching
-from lockflight.connector.commit_reading import NOT_MERGED, CommitReader, GivenUpError, Questions, names_of
-from lockflight.connector.undoing import find_undoing
+from lockflight.connector.commit_reading import NOT_MERGED, CommitReader, GivenUpError, Questions, names_of, parents_in
+from lockflight.connector.undoing import LossFinder
 from lockflight.policy.source.chain import Chain, History, missing_authors, of_same_repository
 from lockflight.policy.source.graph import first_parent_line, walk
 from lockflight.ports.errors import GoneError, PortError, RefusedError
@@ -100,8 +100,8 @@ async def read_open(
     history = History(SourceReading(repository=request.repository, revision=NOT_MERGED))
     merged = replace(pull, merge_commit=NOT_MERGED, commits=(NOT_MERGED,), is_clean_merge=True)
     merges = [each async for each in CommitReader(questions, commits, history, merged).merges(tip, [pull.base_branch])]
-    undoing = await find_undoing(questions, merges, commits, [pull.base_branch], continues_branch=True)
-    return Chain(NOT_MERGED, tip, tip, added=tuple(merges), undoing=undoing)
+    losses = await LossFinder(questions, tip, merges, commits).find([pull.base_branch], continues_branch=True)
+    return Chain(NOT_MERGED, tip, tip, added=tuple(merges), undoing=losses.undoing, dropping=losses.dropping)
 
 
 class _Reader:
@@ -150,21 +150,21 @@ class _Reader:
                 join, self.failure = join.with_fields(gap="NotCompared"), error
             await self._read(commits, join)
             merges = History(self.reading.with_fields(joins=(join,)), self._others).added_to(since) or ()
-            join = join.with_fields(undoing=await self._undoing(since, merges, commits) or None)
+            join = await self._with_losses(join, merges, commits)
         except TooLongError:
             join = Join(since=since, base=self.reading.revision, gap=join.gap or "TooLong", bases=())
             merges = self._merges_in_hand(commits)
         await self._update(joins=self._with(join).joins, authors=self._with_authors(merges))
 
-    async def _undoing(self, since: str, merges: Sequence[Merge], commits: Mapping[str, Commit]) -> tuple[str, ...]:
-        branches = branches_of(self.reading)
+    async def _with_losses(self, join: Join, merges: Sequence[Merge], commits: Mapping[str, Commit]) -> Join:
+        since, branches = join.since, branches_of(self.reading)
         earlier = {branch for each in self._others if each.revision == since for branch in branches_of(each)}
-        continues_branch = not earlier.isdisjoint(branches)
-        found = await find_undoing(self._questions, merges, commits, branches, continues_branch=continues_branch)
-        if len(found) > MAX_BASES:
+        finder = LossFinder(self._questions, since, merges, commits)
+        undoing, dropping = await finder.find(branches, continues_branch=not earlier.isdisjoint(branches))
+        if len(undoing) > MAX_BASES:
             msg = f"more than {MAX_BASES} pull requests that may undo changes"
             raise TooLongError(msg)
-        return found
+        return join.with_fields(undoing=undoing or None, dropping=dropping or None)
 
     def _with(self, join: Join) -> SourceReading:
         """The reading has the join already if only a deleted release had some of its commits."""
@@ -192,7 +192,7 @@ class _Reader:
         if join.gap or since in (join.bases or ()):
             return join
         dropped = await self._server.between(self._repository, revision, since)
-        newest = walk(since, lambda sha: dropped[sha].parents if sha in dropped else None)[0][:MAX_DROPPED]
+        newest = walk(since, parents_in(dropped))[0][:MAX_DROPPED]
         is_expected = not dropped or await is_branching(self._questions, self.reading, self._others, since, dropped)
         return join.with_fields(dropped=tuple(newest) or None, gap=None if is_expected else "Diverged")
 
@@ -208,9 +208,7 @@ class _Reader:
         return {}, Join(since=since, base=self.reading.revision, gap="Diverged", bases=())
 
     def _join_of(self, since: str, commits: Mapping[str, Commit]) -> Join:
-        def parents_of(sha: str) -> Sequence[str] | None:
-            return commits[sha].parents if sha in commits else None
-
+        parents_of = parents_in(commits)
         bases = walk(self.reading.revision, parents_of)[1]
         if len(bases) > MAX_BASES:
             msg = f"more than {MAX_BASES} branches from before {since[:12]}"

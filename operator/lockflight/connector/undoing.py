@@ -1,69 +1,148 @@
-"""Finds pull requests into other branches that bring changes of the release's branch, and undo them. See ADR 0304."""
+"""Finds pull requests that bring earlier changes and undo them, so that their reviewers see neither. See ADR 0304."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
+from typing import Final, NamedTuple
 
 from lockflight.api.reviews import Merge
 from lockflight.connector.commit_reading import NOT_MERGED, LastingError, Questions
 from lockflight.policy.source.ancestry import Ancestry, head_before, merged_head
-from lockflight.ports.git_servers import Commit
+from lockflight.policy.terms.git_refs import matches_branch
+from lockflight.ports.git_servers import Commit, Heads
+
+_MAX_LOOKUPS: Final = 200
+"""In place of a log that lacks pushes. The answers are not stored, so they have to fit into any rate limit."""
 
 
-async def find_undoing(
-    questions: Questions,
-    merges: Sequence[Merge],
-    commits: Mapping[str, Commit],
-    branches: Sequence[str],
-    *,
-    continues_branch: bool,
-) -> tuple[str, ...]:
-    """Their merge commits, also where the server cannot tell. Raises PortError.
+class Losses(NamedTuple):
+    """See Join."""
 
-    ``branches`` contain the release. ``continues_branch``: it is known that they have contained what runs, too.
-    """
-    candidates = [
-        (merge, base, head)
-        for merge in merges
-        if merge.pull_request and any(branch != merge.pull_request.branch for branch in branches)
-        if (base := head_before(merge)) and (head := merged_head(merge)) and head in commits
-    ]
-    if not candidates:
-        return ()
-    ancestry, logged = Ancestry(merges), list[str]()
-    # After a fast-forward, the first parents are those of another branch.
-    for branch in branches:
+    undoing: tuple[str, ...]
+    dropping: tuple[str, ...]
+
+
+class _Candidate(NamedTuple):
+    """A pull request that may have brought commits of other branches."""
+
+    merge: Merge
+    branch: str
+    base: str
+    head: str
+
+
+class LossFinder:
+    """Looks at the ``merges`` that the revision adds to ``since``."""
+
+    def __init__(
+        self, questions: Questions, since: str, merges: Sequence[Merge], commits: Mapping[str, Commit]
+    ) -> None:
+        self._questions, self._server, self._repository = questions, questions.server, questions.repository
+        self._since, self._commits, self._ancestry = since, commits, Ancestry(merges)
+        self._merged_into = {merge.commits[0]: merge.pull_request.branch for merge in merges if merge.pull_request}
+        self._candidates = [
+            _Candidate(merge, merge.pull_request.branch, base, head)
+            for merge in merges
+            if merge.pull_request and (base := head_before(merge)) and (head := merged_head(merge)) and head in commits
+        ]
+
+    async def find(self, branches: Sequence[str], *, continues_branch: bool) -> Losses:
+        """What the server cannot compare counts as lost. Raises PortError.
+
+        ``branches`` contain the release. ``continues_branch``: it is known that they have contained what runs, too.
+        """
+        ancestry = self._ancestry
+        elsewhere = {each.merge.commits[0]: each for each in self._candidates if {*branches} - {each.branch}}
+        # After a fast-forward, the first parents are those of another branch.
+        logs = [await self._heads(branch) for branch in branches] if elsewhere else []
+        logged = {head for log in logs for head in log.commits}
+        continues_branch = continues_branch or not logged <= self._commits.keys()
+        doubtful = () if all(log.is_complete for log in logs) else elsewhere.values()
+        unlogged = {each.merge.commits[0]: each for each in doubtful if self._needs_log(each, branches)}
+        is_answered = await self._ask_where_merged(unlogged.values())
+        earlier = {*logged, *map(head_before, ancestry.line.values()), *self._merges_into(branches)} - {*ancestry.ends}
+        reviewed = self._merges_into(self._questions.request.branches)
+        undoing, dropping = [], []
+        for each in self._candidates:
+            commit = each.merge.commits[0]
+            # A branch that was cut after the pull request has never had what runs.
+            had_what_runs = commit in elsewhere and (continues_branch or commit not in ancestry.line)
+            if commit in elsewhere and await self._loses(
+                partial(self._keeps, each, earlier, with_running=had_what_runs)
+            ):
+                undoing.append(commit)
+            elif commit in unlogged:
+                if not is_answered or await self._loses(partial(self._keeps, each, reviewed, with_running=True)):
+                    dropping.append(commit)
+            elif not had_what_runs and await self._loses(partial(self._keeps_running, each, reviewed)):
+                dropping.append(commit)
+        return Losses(tuple(undoing), tuple(dropping))
+
+    async def _heads(self, branch: str) -> Heads:
         try:
-            logged += await questions.ask(partial(questions.server.heads, questions.repository, branch, commits))
+            return await self._questions.ask(partial(self._server.heads, self._repository, branch, self._commits))
         except LastingError:
-            continues_branch = True
-    continues_branch = continues_branch or any(head not in commits for head in logged)
-    earlier, found = {*logged, *map(head_before, ancestry.line.values())} - {*ancestry.ends}, []
-    revision = commits[questions.request.revision]
-    result = revision.parents[-1] if revision.sha == NOT_MERGED else revision.sha
-    for merge, base, head in candidates:
-        # A branch that was cut after the pull request has lost nothing.
-        has_ends = continues_branch or merge.commits[0] not in ancestry.line
-        shared = [*ancestry.shared(base, head, (*earlier, *(ancestry.ends if has_ends else ())))]
-        cut = commits[head] if has_ends and head in merge.commits and base not in commits else None
+            # It may have had what runs.
+            return Heads((self._since,))
+
+    def _merges_into(self, branches: Sequence[str]) -> set[str]:
+        return {commit for commit, branch in self._merged_into.items() if matches_branch(branch, branches)}
+
+    def _commits_of(self, candidate: _Candidate) -> set[str]:
+        return {candidate.head, *candidate.merge.commits[1:], *self._ancestry.brought_by(candidate.merge)}
+
+    def _needs_log(self, candidate: _Candidate, branches: Sequence[str]) -> bool:
+        """One commit alone hides nothing, and a pull request into the release's branch tells what that had before."""
+        carrier = self._ancestry.carrier_of(candidate.head)
+        is_told = carrier is not None and self._merged_into.get(carrier.commits[0]) in branches
+        return not is_told and len(self._commits_of(candidate)) > 1
+
+    async def _ask_where_merged(self, candidates: Iterable[_Candidate]) -> bool:
+        """Returns whether the server has answered about all of their commits."""
+        unknown = sorted({sha for each in candidates for sha in self._commits_of(each)} - self._merged_into.keys())
+        for sha in unknown[:_MAX_LOOKUPS]:
+            try:
+                pull = await self._questions.ask(
+                    partial(self._server.pull_request, self._repository, self._commits[sha])
+                )
+            except LastingError:
+                return False
+            if pull is not None and pull.base_repository_id == self._repository.id:
+                self._merged_into[sha] = pull.base_branch
+        return len(unknown) <= _MAX_LOOKUPS
+
+    async def _loses(self, keeps: Callable[[], Awaitable[bool]]) -> bool:
         try:
-            is_kept = await questions.ask(partial(_keeps, questions, base, shared, (head, result), cut))
+            return not await self._questions.ask(keeps)
         except LastingError:
-            is_kept = False
-        found += [] if is_kept else [merge.commits[0]]
-    return tuple(found)
+            return True
 
+    async def _keeps(self, candidate: _Candidate, earlier: Iterable[str | None], *, with_running: bool) -> bool:
+        base = await self._whole_base(candidate) if with_running else candidate.base
+        others = (*earlier, *(self._ancestry.ends if with_running else ()))
+        return base is not None and await self._keeps_shared(base, candidate.head, others)
 
-async def _keeps(
-    questions: Questions, base: str, shared: Sequence[str], results: tuple[str, str], cut: Commit | None
-) -> bool:
-    """Whether the pull request keeps what ``shared`` add to its base, or the release has it again.
-
-    ``cut`` is the head of a fast-forward that may have begun with commits that run.
-    """
-    server, repository = questions.server, questions.repository
-    if cut and (pull := await server.pull_request(repository, cut)) and base in pull.commits:
-        if pull.onto is None:
+    async def _keeps_running(self, candidate: _Candidate, reviewed: set[str]) -> bool:
+        """What the ``reviewed`` merges have made of the commits that run was shown in their own pull requests."""
+        ancestry, head = self._ancestry, candidate.head
+        if head in reviewed and head not in candidate.merge.commits:
+            return True
+        if (base := await self._whole_base(candidate)) is None:
             return False
-        base, shared = pull.onto, (*shared, base)
-    keeps = partial(server.keeps_changes, repository, base)
-    return all([await keeps(commit, results[0]) or await keeps(commit, results[1]) for commit in shared])
+        running = [] if ancestry.has(base, self._since) else [*ancestry.shared(base, head, ancestry.ends)]
+        later = (commit for end in running for commit in reviewed if ancestry.has(commit, end))
+        return await self._keeps_shared(base, head, (*running, *(each for each in later if ancestry.has(head, each))))
+
+    async def _whole_base(self, candidate: _Candidate) -> str | None:
+        """A fast-forward may have begun with commits that run. None if the server does not tell where."""
+        merge, _, base, head = candidate
+        if head not in merge.commits or base in self._commits:
+            return base
+        pull = await self._server.pull_request(self._repository, self._commits[head])
+        return pull.onto if pull and base in pull.commits else base
+
+    async def _keeps_shared(self, base: str, head: str, others: Iterable[str | None]) -> bool:
+        """Whether the pull request keeps what it has brought of ``others``, or the release has that again."""
+        revision = self._commits[self._questions.request.revision]
+        result = revision.parents[-1] if revision.sha == NOT_MERGED else revision.sha
+        keeps, shared = partial(self._server.keeps_changes, self._repository, base), self._ancestry.shared
+        return all([await keeps(commit, head) or await keeps(commit, result) for commit in shared(base, head, others)])

@@ -70,6 +70,15 @@ class PushedFiles:
     paths: tuple[str, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class Heads:
+    """Where a branch has been according to the server's log, newest first."""
+
+    commits: tuple[str, ...] = ()
+    is_complete: bool = False
+    """The log has every push since the oldest of them, or since the branch was created."""
+
+
 class Decision(StrEnum):
     """What a reviewer has decided. A comment is no decision."""
 
@@ -198,7 +207,7 @@ class ReadsAllCommits(GitServer, Protocol):
         """Whether ``result`` has all that ``git diff BASE...HEAD`` shows. False if that is not certain."""
         ...
 
-    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Sequence[str]:
+    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Heads:
         """Those of ``commits`` at which the branch has been, and its head before them, as far as the log tells."""
         ...
 

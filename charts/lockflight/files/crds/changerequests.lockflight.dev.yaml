@@ -1254,6 +1254,11 @@ spec:
                           description: Number of commits that the Git server has confirmed.
                           format: int64
                           type: integer
+                        dropping:
+                          description: Pull requests that may undo earlier changes
+                            unseen.
+                          format: int64
+                          type: integer
                         exempt:
                           description: Commits that need no review.
                           format: int64

@@ -159,8 +159,8 @@ class Gitea(Server):
 
     async def _last_push_of(self, repository: Repository, branch: str, merged: Merged) -> Merged:
         """What looks like the beginning of a rebase may have come earlier, as with the lower part of a stack."""
-        heads = await self._log(repository).heads(branch, {*merged.commits, merged.onto})
-        onto = next((commit for commit in merged.commits[1:] if commit in heads), None)
+        heads = await self.heads(repository, branch, {*merged.commits, merged.onto})
+        onto = next((commit for commit in merged.commits[1:] if commit in heads.commits), None)
         return Merged(merged.commits[: merged.commits.index(onto)], onto) if onto else merged
 
     async def _are_equal(self, one: str, other: str) -> bool:

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Final
 
 from lockflight.adapters.git_servers.http import Query
-from lockflight.ports.git_servers import Commit
+from lockflight.ports.git_servers import Commit, Heads
 
 MAX_PAGES: Final = 400
 """Of one log. Older pushes are unknown."""
@@ -71,16 +71,19 @@ class PushLog:
                     return push.after
         return None
 
-    async def heads(self, branch: str, commits: Container[str]) -> list[str]:
+    async def heads(self, branch: str, tip: str | None, commits: Container[str]) -> Heads:
         """Those of ``commits`` at which the branch has been since it was created, and its head before them."""
         found: list[str] = []
+        expected, is_complete, has_moved = tip, True, False
         async for page in self.pages():
             for push in (each for each in page if each.branch == branch):
+                expected, is_complete = push.before, is_complete and push.after in (expected, None)
+                has_moved = has_moved or push.after is not None
                 if push.after and (found or push.after in commits):
                     found.append(push.after)
                 if push.before is None or (found and found[-1] not in commits):
-                    return found
-        return found
+                    return Heads(tuple(found), is_complete and has_moved)
+        return Heads(tuple(found))
 
     async def first_pushes(self, commits: Collection[Commit]) -> dict[str, Push]:
         """By commit, the oldest push to any branch that ended in it."""

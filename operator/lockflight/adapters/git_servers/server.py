@@ -18,6 +18,7 @@ from lockflight.ports.git_servers import (
     Author,
     Commit,
     Decision,
+    Heads,
     PullRequest,
     PushedFiles,
     Repository,
@@ -194,10 +195,10 @@ class Server(ABC):
             except (NotComparableError, TooLargeError):
                 return False
 
-    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Sequence[str]:
+    async def heads(self, repository: Repository, branch: str, commits: Container[str]) -> Heads:
         """See GitServer."""
         with self._http.parsing():
-            return await self._log(repository).heads(branch, commits)
+            return await self._log(repository).heads(branch, await self.branch(repository, branch), commits)
 
     async def pushed_files(self, repository: Repository, commit: Commit) -> PushedFiles | None:
         """See GitServer."""

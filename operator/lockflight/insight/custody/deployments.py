@@ -16,7 +16,7 @@ from lockflight.api.reviews import GapCause, Merge, ReviewedRange, Reviews, Revi
 from lockflight.insight.custody.commits import SealedHistories, SealedHistory
 from lockflight.insight.population import RecordedChange, RecordedKind, recorded_changes
 from lockflight.insight.recorded_fates import RecordedFates
-from lockflight.policy.source.commits import judge_commits
+from lockflight.policy.source.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.terms.persons import Persons
 
 _BEGINNING: Final = datetime.min.replace(tzinfo=UTC)
@@ -72,6 +72,8 @@ class Deployment:
     """False where no rule asks for reviews. Then there is no gap, although commits may be missing."""
     dropped: tuple[str, ...] = ()
     """Commits that ran before, and are not in its history."""
+    dropping: tuple[int, ...] = ()
+    """See ReviewedRange."""
     refs: tuple[str, ...] = ()
     artifacts: tuple[CheckedArtifact, ...] = ()
     sources: tuple[AuditRecord, ...] = ()
@@ -234,11 +236,14 @@ class _Follower:
             *(history.merge_of(commit, readings) for commit in longest.commits),
             *(history.merge_of(commit, ()) for walk in walks for commit in walk.left_behind),
         )
-        joins = (history.join_of(revision, since) for since in (*targets, *(each.since for each in ranges)) if since)
-        undoing = [commit for join in joins if join for commit in join.undoing or ()]
+        joins = [join for since in _not_compared(targets, ranges) if (join := history.join_of(revision, since))]
+        undoing = [commit for join in joins for commit in join.undoing or ()]
+        judged = self._judged(start, history.merges_of(longest.commits, readings), undoing)
+        dropping = dropping_pull_requests([commit for join in joins for commit in join.dropping or ()], judged)
         return replace(
             deployment,
-            commits=tuple(self._judged(start, history.merges_of(longest.commits, readings), ranges, undoing)),
+            commits=tuple(_with_objections(judged, ranges)),
+            dropping=tuple(sorted({*dropping, *(number for each in ranges for number in each.dropping or ())})),
             base=longest.base,
             gap=next((walk.gap for walk in walks if walk.gap), ""),
             dropped=dropped,
@@ -279,28 +284,39 @@ class _Follower:
         return _Walk(commits, base, gap, dropped=left_behind or (ran,), left_behind=left_behind)
 
     def _judged(
-        self, start: RecordedChange, merges: Sequence[Merge], ranges: Sequence[ReviewedRange], undoing: Sequence[str]
-    ) -> Iterator[Commit]:
-        """By the rule of that time, or else by the default. What the gates did not accept never becomes Reviewed."""
+        self, start: RecordedChange, merges: Sequence[Merge], undoing: Sequence[str]
+    ) -> Mapping[str, JudgedCommit]:
+        """By the rule of that time, or else by the default."""
         sealed_rule = dict(start.record.spec.facts.get("reviewRule") or {})
         branches = sealed_rule.pop("branches", None) or [
             each.pull_request.branch for each in merges if each.pull_request
         ]
         rule, persons = Reviews.model_validate(sealed_rule, extra="ignore"), self._trail.persons_at(start.at)
-        objections = {commit: each for judged in ranges for each in judged.exceptions for commit in each.commits}
-        for commit, each in judge_commits(merges, rule, branches, persons, undoing).items():
-            merge, verdict = each.merge, each.verdict
-            following = merge.commits[merge.commits.index(commit) + 1 :][:1]
-            if each.through is not merge:
-                merge = merge.with_fields(pull_request=each.through.pull_request, problem=each.through.problem)
-            reviewers = tuple(review.by for review in verdict.reviewers)
-            found = Commit(commit, merge, verdict.state, reviewers, verdict.problem)
-            if merge.parents is not None:
-                found = replace(found, parents=following or merge.parents)
-            if (objection := objections.get(commit)) is not None:
-                waived_by, problem = objection.waived_by or "", objection.problem or found.problem
-                found = replace(found, review=objection.state, problem=problem, waived_by=waived_by)
-            yield found
+        return judge_commits(merges, rule, branches, persons, undoing)
+
+
+def _not_compared(targets: Sequence[str], ranges: Sequence[ReviewedRange]) -> set[str]:
+    """The starts for which the gates have not judged undone changes. Only they know a build of develop as such."""
+    compared = {commit for each in ranges if each.gap is None for commit in (each.since, each.running)}
+    return {commit for commit in (*targets, *(each.since for each in ranges)) if commit and commit not in compared}
+
+
+def _with_objections(commits: Mapping[str, JudgedCommit], ranges: Sequence[ReviewedRange]) -> Iterator[Commit]:
+    """What the gates did not accept never becomes Reviewed."""
+    objections = {commit: each for judged in ranges for each in judged.exceptions for commit in each.commits}
+    for commit, each in commits.items():
+        merge, verdict = each.merge, each.verdict
+        following = merge.commits[merge.commits.index(commit) + 1 :][:1]
+        if each.through is not merge:
+            merge = merge.with_fields(pull_request=each.through.pull_request, problem=each.through.problem)
+        reviewers = tuple(review.by for review in verdict.reviewers)
+        found = Commit(commit, merge, verdict.state, reviewers, verdict.problem)
+        if merge.parents is not None:
+            found = replace(found, parents=following or merge.parents)
+        if (objection := objections.get(commit)) is not None:
+            waived_by, problem = objection.waived_by or "", objection.problem or found.problem
+            found = replace(found, review=objection.state, problem=problem, waived_by=waived_by)
+        yield found
 
 
 @dataclass(frozen=True, slots=True)
@@ -329,6 +345,7 @@ def _in_all_clusters(one: Deployment, other: Deployment) -> Deployment:
         is_deployed=one.is_deployed or other.is_deployed,
         gap=one.gap or other.gap,
         dropped=tuple(dict.fromkeys((*one.dropped, *other.dropped))),
+        dropping=tuple(sorted({*one.dropping, *other.dropping})),
         artifacts=tuple(dict.fromkeys((*one.artifacts, *other.artifacts))),
         sources=(*one.sources, *other.sources),
     )

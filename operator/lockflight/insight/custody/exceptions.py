@@ -18,6 +18,7 @@ from lockflight.insight.population import RecordedChange, approvals_of_start, de
 from lockflight.policy.custody.facts import NOT_READ
 from lockflight.policy.scans.summary import describe_waiver
 from lockflight.policy.source.chain import authors_in
+from lockflight.policy.source.messages import describe_dropping
 from lockflight.policy.terms.persons import Persons
 from lockflight.policy.terms.status_text import join_names
 
@@ -73,6 +74,7 @@ def _of_range(deployment: Deployment) -> _Found:
         yield Kind.GAP, deployment.gap
     if deployment.dropped:
         yield Kind.DROPPED, f"ran before, and not in its history: {_named(deployment.dropped)}"
+    yield from ((Kind.NOT_CHECKED, describe_dropping([number])) for number in deployment.dropping)
     if deployment.has_starting_commit:
         yield Kind.STARTING_COMMIT, f"nothing up to {short(deployment.since)} was checked: the rules begin there"
 

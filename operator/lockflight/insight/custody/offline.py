@@ -12,6 +12,7 @@ from lockflight.insight.population import RecordedKind
 from lockflight.policy.artifacts.facts import document_path
 from lockflight.policy.signatures.trust import content_digest
 from lockflight.policy.source.chain import authors_in
+from lockflight.policy.source.graph import first_parent_line
 from lockflight.policy.terms.git_links import repository_name
 from lockflight.policy.terms.persons import BUILT_IN
 from lockflight.policy.terms.status_text import join_names
@@ -106,11 +107,7 @@ def _range(deployment: Deployment, revision: str, clone: Clone) -> Iterator[str]
 
 
 def _first_parents(commits: Mapping[str, GitCommit], head: str) -> list[str]:
-    line = []
-    while head in commits:
-        line.append(head)
-        head = next(iter(commits[head].parents), "")
-    return line
+    return first_parent_line(head, lambda sha: commits[sha].parents if sha in commits else None)[0]
 
 
 def _authors(listed: Sequence[Commit], commits: Mapping[str, GitCommit]) -> Iterator[str]:

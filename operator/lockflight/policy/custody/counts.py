@@ -23,6 +23,7 @@ def count_reviews(ranges: Sequence[ReviewedRange]) -> ReviewCounts:
         unreviewed=len(states) - exempt,
         exempt=exempt,
         has_gap=not ranges or any(each.gap for each in ranges),
+        dropping=len({number for each in ranges for number in each.dropping or ()}) or None,
     )
 
 

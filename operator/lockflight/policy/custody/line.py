@@ -17,6 +17,8 @@ def custody_topics(change: ChangeRequest) -> tuple[str, ...]:
     summaries, topics = change.status.custody or (), []
     if any(each.reviews and (each.reviews.unreviewed or each.reviews.has_gap) for each in summaries):
         topics.append("not all commits are shown to be reviewed")
+    if any(each.reviews and each.reviews.dropping for each in summaries):
+        topics.append("earlier changes may have been undone without a review")
     if any(each.builds and (each.builds.unproven or each.builds.unread) for each in summaries):
         topics.append("not all charts and images are shown to be signed")
     return tuple(topics)
@@ -49,6 +51,7 @@ def _reviews(counts: ReviewCounts) -> str:
     remarks = (
         f"{counts.unreviewed} not reviewed" if counts.unreviewed else "",
         f"{counts.exempt} exempt from review" if counts.exempt else "",
+        f"{count_of(counts.dropping, 'pull request')} may undo earlier changes unseen" if counts.dropping else "",
         "with a gap before them" if counts.has_gap else "",
     )
     commits = f"{count_of(counts.commits, 'commit')} in {count_of(counts.pull_requests, 'pull request')}"

@@ -48,6 +48,11 @@ class Ancestry:
             bits ^= 1 << index
         return brought
 
+    def has(self, head: str, commit: str) -> bool:
+        """Whether the commit is known to be ``head``, or an ancestor of it."""
+        own = self._reach([commit])
+        return bool(own) and self._reach([head]) & own == own
+
     def carrier_of(self, commit: str) -> Merge | None:
         """The merge with which the commit has reached ``line``."""
         own = self._reach([commit])

@@ -41,6 +41,8 @@ class Chain:
     """Commits of ``since`` that the revision lacks."""
     undoing: tuple[str, ...] = field(default=(), kw_only=True)
     """See Join."""
+    dropping: tuple[str, ...] = field(default=(), kw_only=True)
+    """See Join."""
 
     @property
     def commits(self) -> tuple[str, ...]:
@@ -90,10 +92,8 @@ class History:
         if join is None:
             return Chain(reading.revision, since, since, line, None, joined, added=merges)
         gap = GapCause(join.gap) if join.gap else None
-        dropped, undoing = join.dropped or (), join.undoing or ()
-        return Chain(
-            reading.revision, since, join.base, line, gap, joined, added=merges, dropped=dropped, undoing=undoing
-        )
+        lost = {"dropped": join.dropped or (), "undoing": join.undoing or (), "dropping": join.dropping or ()}
+        return Chain(reading.revision, since, join.base, line, gap, joined, added=merges, **lost)
 
     def merges_after(self, base: str) -> tuple[Merge, ...] | None:
         """Those of ``added_to`` that are first parents of the release."""
@@ -155,7 +155,9 @@ class History:
         """For commits whose paths all end at one. Other releases may not have asked where merged ones entered."""
         nodes = [known.nodes[commit] for commit in commits]
         pulls = (node.merge.pull_request for node in nodes if merged_head(node.merge))
-        if any(pull and branch_ref(pull.branch) not in self._reading.refs for pull in pulls):
+        is_from_elsewhere = any(pull and branch_ref(pull.branch) not in self._reading.refs for pull in pulls)
+        begins_in_fast_forward = any(merged_head(node.merge) in node.merge.commits for node in nodes[-1:])
+        if is_from_elsewhere or begins_in_fast_forward:
             # Only a join says whether they undo something.
             return False
         has_merges = any(node.parents[1:] or node.merge.onto for node in nodes)

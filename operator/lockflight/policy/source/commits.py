@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from lockflight.api.reviews import Merge, Reviews, ReviewState
+from lockflight.api.reviews import Merge, MergedPullRequest, Reviews, ReviewState
 from lockflight.policy.source.ancestry import Ancestry, merged_head
 from lockflight.policy.source.approval import MergeVerdict, judge_merge
 from lockflight.policy.source.chain import authors_in
@@ -66,6 +66,21 @@ def judge_commits(
     return {commit: judged[commit] for merge in merges for commit in merge.commits}
 
 
+def dropping_pull_requests(dropping: Collection[str], judged: Mapping[str, JudgedCommit]) -> tuple[int, ...]:
+    """The numbers of those in ``dropping`` of a Join that can hide something."""
+    return tuple(sorted({pull.number for _, pull, _ in _with_own_commits(dropping, judged)}))
+
+
+def _with_own_commits(
+    commits: Collection[str], judged: Mapping[str, JudgedCommit]
+) -> Iterator[tuple[Merge, MergedPullRequest, list[Merge]]]:
+    """The pull requests that were merged as ``commits``. One that only carries others hides nothing."""
+    for merge in (judged[commit].merge for commit in commits if commit in judged):
+        own = [each.merge for each in judged.values() if each.through is merge and each.merge is not merge]
+        if merge.pull_request is not None and (own or merged_head(merge) in merge.commits):
+            yield merge, merge.pull_request, own
+
+
 def _unseen_losses(
     undoing: Collection[str],
     judged: Mapping[str, JudgedCommit],
@@ -73,15 +88,13 @@ def _unseen_losses(
     judge: Callable[[Merge], MergeVerdict],
 ) -> Iterator[tuple[str, JudgedCommit]]:
     """The commits with which the release's branch has lost changes. Only a pull request into it shows such a loss."""
-    for merge in (judged[commit].merge for commit in undoing if commit in judged):
+    for merge, hiding, own in _with_own_commits(undoing, judged):
         head = merged_head(merge)
-        own = [each.merge for each in judged.values() if each.through is merge and each.merge is not merge]
         carrier = graph.carrier_of(head) if head else None
-        # One that only carries other pull requests hides nothing.
-        if merge.pull_request is None or carrier is None or not (own or head in merge.commits):
+        if carrier is None:
             continue
         pull = carrier.pull_request
-        problem = _MAY_UNDO.format("it" if carrier is merge else f"pull request {merge.pull_request.number}")
+        problem = _MAY_UNDO.format("it" if carrier is merge else f"pull request {hiding.number}")
         if pull is not None and carrier.commits[0] not in undoing:
             # Whoever has only merged other work into the carried branch can approve.
             authors = tuple(authors_in([_as_reviewed(merge, own)]))
@@ -120,7 +133,7 @@ def _was_due(merge: Merge, branches: Collection[str]) -> bool:
 def _as_reviewed(merge: Merge, own: Sequence[Merge]) -> Merge:
     """With the authors of the commits that it decides about. Those of commits that were reviewed before may approve."""
     pull, written = merge.pull_request, [each for each in own if not each.clean]
-    if pull is None or not written:
+    if pull is None or not (written or merge.onto):
         return merge
     is_copy = pull.head not in (*(merge.parents or ()), *merge.commits)
     # The newest commit of a fast-forward is the merge itself.

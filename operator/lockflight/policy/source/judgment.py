@@ -17,7 +17,7 @@ from lockflight.policy.audit.chain import AuditEntry
 from lockflight.policy.environments.waves import environment_targets
 from lockflight.policy.snapshot import EffectiveEnvironment, Snapshot
 from lockflight.policy.source.chain import Chain, History
-from lockflight.policy.source.commits import JudgedCommit, judge_commits
+from lockflight.policy.source.commits import JudgedCommit, dropping_pull_requests, judge_commits
 from lockflight.policy.source.origin import Releases, Start, claimed_commit, running_commits, source_of, starts_in
 from lockflight.policy.source.rules import development_branches, review_branches
 from lockflight.policy.terms.digests import canonical_digest
@@ -110,7 +110,7 @@ class _Judge:
         # A reading with only first parents keeps its verdict.
         has_all_parents = all(merge.parents is not None for merge in chain.added)
         branches = review_branches(entry, with_default=has_all_parents)
-        undoing = () if self._is_development_build(entry) else chain.undoing
+        undoing, dropping = ((), ()) if self._is_development_build(entry) else (chain.undoing, chain.dropping)
         judged = judge_commits(chain.added, rule, branches, self.persons, undoing)
         waived_by = {commit: each.by for each in self.waivers for commit in _covered_by(each, history, judged)}
         exceptions: dict[ReviewException, list[str]] = {}
@@ -136,6 +136,7 @@ class _Judge:
             "pull_requests": len({merge.pull_request.number for merge in chain.added if merge.pull_request}),
             "exceptions": tuple(each.with_fields(commits=tuple(commits)) for each, commits in exceptions.items()),
             "dropped": chain.dropped or None,
+            "dropping": dropping_pull_requests(dropping, judged) or None,
         }
 
 

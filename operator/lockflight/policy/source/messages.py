@@ -5,6 +5,7 @@ from typing import Final
 
 from lockflight.api.release import Release
 from lockflight.api.reviews import GapCause, ReviewedRange, ReviewException
+from lockflight.policy.plans.difference import join_names
 
 _MAX_LISTED: Final = 4
 
@@ -34,6 +35,13 @@ def describe_exceptions(exceptions: Sequence[ReviewException]) -> str:
     return ", ".join((*map(_describe_exception, exceptions[:_MAX_LISTED]), *more))
 
 
+def describe_dropping(numbers: Sequence[int]) -> str:
+    """Of ``ReviewedRange.dropping``."""
+    noun, whose = ("pull requests", "their") if numbers[1:] else ("pull request", "its")
+    names = join_names(list(map(str, numbers)), _MAX_LISTED)
+    return f"{noun} {names} may undo earlier changes without showing that to {whose} reviewers"
+
+
 def describe_range(judged: ReviewedRange) -> str:
     """The whole judgment on one line."""
     if judged.gap in (GapCause.UNREAD, GapCause.NO_START):
@@ -42,11 +50,13 @@ def describe_range(judged: ReviewedRange) -> str:
     parts = [f"{describe_gap(judged)}{waiver}"] if judged.gap else []
     parts += [describe_exceptions(sorted(judged.exceptions, key=lambda each: each.waived_by is None))]
     parts += [f"it drops {_name_commits(judged.dropped)}"] if judged.dropped else []
+    parts += [describe_dropping(judged.dropping)] if judged.dropping else []
     since = (judged.since or "")[:12]
     if not judged.commits:
         return "; ".join(filter(None, parts)) or f"no commits since {since}"
     amount = f"{_count(judged.commits, 'commit')} in {_count(judged.pull_requests, 'pull request')} since {since}"
-    return "; ".join(filter(None, (*parts, f"{amount}, {'the others' if judged.exceptions else 'all'} reviewed")))
+    which = "the others" if judged.exceptions or judged.dropping else "all"
+    return "; ".join(filter(None, (*parts, f"{amount}, {which} reviewed")))
 
 
 def _describe_exception(exception: ReviewException) -> str:
