@@ -12,7 +12,7 @@ import yaml
 
 from lockflight.api.release import WITHHELD
 from lockflight.cli.adoption.build import Builder
-from lockflight.cli.adoption.withheld import Secrecy
+from lockflight.cli.adoption.withheld import Secrecy, text_paths
 from lockflight.cli.adoption.yaml_edit import edited
 from lockflight.cli.commands import CliError, ForbiddenError, NotFoundError
 from lockflight.cli.local_chart import LocalChart
@@ -304,6 +304,10 @@ automountServiceAccountToken: true
 dsnTemplate: postgres://app:$(PASSWORD)@db/app
 token: named-by-the-caller
 """
+
+
+def test_of_the_values_in_a_secret_only_switches_and_small_numbers_are_public() -> None:
+    assert list(text_paths({"user": "app", "code": 471108, "port": 27017, "tls": False})) == ["user", "code"]
 
 
 def test_secrets_are_found_by_name_content_and_use() -> None:

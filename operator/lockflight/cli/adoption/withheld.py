@@ -76,11 +76,11 @@ def _option_before(arguments: Sequence[Any], index: int) -> str:
 
 
 def text_paths(value: Any, path: str = "") -> Iterator[str]:
-    """The paths of all texts among values."""
+    """The paths of all texts among values, and of numbers that are too long for a port or a count."""
     if isinstance(value, Mapping | list):
         for key, member in value.items() if isinstance(value, Mapping) else enumerate(value):
             yield from text_paths(member, f"{path}.{key}")
-    elif isinstance(value, str):
+    elif isinstance(value, str) or len(str(value)) > len("65535"):
         yield path[1:]
 
 
