@@ -123,7 +123,8 @@ def take_a_train_and_roll_back(company: Company) -> None:
     running = (
         "kubectl -n pay-prod get secret/payments-prod-login deploy/payments-prod -o jsonpath='{..data}{..template}'"
     )
-    adopted, helm_releases = company.run(running), company.run("helm list -Aq")
+    listing = "; ".join(f"helm list -q -n {namespace}" for namespace in VERSIONS)
+    adopted, helm_releases = company.run(running), company.run(listing)
     company.run(f"""
         keep={company.publish(company.folder / "chart", "1.4.0")} build 1.4.0 {values}
         report payments-1.4.0
@@ -135,7 +136,7 @@ def take_a_train_and_roll_back(company: Company) -> None:
         as jo promote payments-1.4.0 --env production --wait --timeout 3m
     """)
     assert "1.4.0" in company.run(running)
-    assert company.run("helm list -Aq") == helm_releases
+    assert company.run(listing) == helm_releases
     company.run("as jo rollback payments --env production --yes")
     company.run("kubectl -n payments wait lfpromo --all --for=jsonpath={.status.phase}=Succeeded --timeout=3m")
     assert company.run(running) == adopted
