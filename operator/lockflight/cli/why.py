@@ -22,6 +22,7 @@ from lockflight.insight.views import measurements
 from lockflight.insight.views import promotion as promotion_view
 from lockflight.insight.views.headline import since_then
 from lockflight.insight.views.tools import describe_tools
+from lockflight.operations.objects import listing_once
 from lockflight.operations.reading import read_displaced, read_fates, readable_objects, readable_release, zone_of_stack
 from lockflight.policy.changes.route_status import route_lines
 from lockflight.policy.environments.fates import Fates
@@ -57,6 +58,7 @@ def why(app: App, promotion: str, root: str, *, everything: bool) -> None:
     explain_named(app, promotion, root, everything=everything)
 
 
+@listing_once()
 def explain_named(app: App, name: str, root: str, *, everything: bool) -> None:
     """Explain the promotion with this name, or else the release, or else the change."""
     try:

@@ -1,6 +1,8 @@
 """Reads, writes, and waits for Lockflight objects."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from datetime import datetime, timedelta
 from difflib import get_close_matches
 from typing import Any, TypeVar
@@ -34,6 +36,7 @@ from lockflight.operations.manifests import SIGNED, Manifest, creator_annotation
 from lockflight.operations.session import Session
 
 _MAX_NAMED = 5
+_kept_lists: ContextVar[dict[object, Any]] = ContextVar("kept_lists")
 
 T = TypeVar(
     "T",
@@ -137,11 +140,33 @@ def _has_ended(promotion: Manifest) -> bool:
     return any(phase.final and phase == (promotion.get("status") or {}).get("phase") for phase in Phase)
 
 
+@contextmanager
+def listing_once() -> Iterator[None]:
+    """Within the block, ``list_all`` reads each list only once. Not for what writes or waits."""
+    token = _kept_lists.set({})
+    try:
+        yield
+    finally:
+        _kept_lists.reset(token)
+
+
 def list_all(app: Session, model: type[T], namespace: str | None, selector: str | None = None) -> Sequence[T]:
     """All objects of a namespace, or of all namespaces for None, sorted by name. Skips invalid ones with a warning.
 
     ``selector`` is a label selector.
     """
+    kept, key = _kept_lists.get({}), (id(app), model, namespace, selector)
+    if key not in kept:
+        kept[key] = _read_list(app, model, namespace, selector)
+    objects, unknown = kept[key]
+    _note_unknown_fields(app, model, unknown)
+    return sorted(objects, key=lambda o: (o.metadata.namespace, o.metadata.name))
+
+
+def _read_list(
+    app: Session, model: type[T], namespace: str | None, selector: str | None
+) -> tuple[Sequence[T], Mapping[str, Sequence[str]]]:
+    """The valid objects, and the paths of their unknown fields by name."""
     objects: list[T] = []
     unknown: dict[str, Sequence[str]] = {}
     for item in app.api.list(kind_of(model), namespace, selector):
@@ -156,8 +181,7 @@ def list_all(app: Session, model: type[T], namespace: str | None, selector: str 
             continue
         objects.append(obj)
         unknown |= {meta["name"]: fields} if fields else {}
-    _note_unknown_fields(app, model, unknown)
-    return sorted(objects, key=lambda o: (o.metadata.namespace, o.metadata.name))
+    return objects, unknown
 
 
 def first_problem(problem: Any) -> str:

@@ -1,6 +1,8 @@
 """`board`, `why` and `diff`, as people and programs see them."""
 
+from collections import Counter
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -505,3 +507,11 @@ def test_why_gives_no_advice_from_a_gate_that_is_no_longer_evaluated(phase: str,
     assert "ChangeControl ConditionUnmet" in text
     assert [command in text, "next check" in text, "next" in shown] == [is_advised] * 3
     assert shown["message"] == unmet["message"]
+
+
+def test_why_lists_each_kind_once_and_keeps_nothing_for_the_next_command() -> None:
+    api = FakeApi(environment("production", "Production"), release("2.4.0"), WAITING)
+    api.list = Mock(wraps=api.list)
+    for times in (1, 2):
+        run(api, "why", "payments-2.4.0-production")
+        assert set(Counter(call.args for call in api.list.call_args_list).values()) == {times}
