@@ -77,7 +77,7 @@ def _parsed(lines: Iterable[bytes], containing: str) -> Iterator[Request]:
         except ValueError:
             # The API server is still writing this line.
             continue
-        if event["stage"] == "ResponseComplete" and event["verb"] != "watch":
+        if event["stage"] == ("ResponseStarted" if event["verb"] == "watch" else "ResponseComplete"):
             yield _request(event)
 
 

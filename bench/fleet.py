@@ -5,8 +5,9 @@ for all stacks, and is then left alone. Rows say whether it has accepted the cop
 """
 
 import json
+import re
 import subprocess
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -16,6 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic, sleep
 from typing import Any
+from urllib.request import urlopen
 
 import yaml
 from tests.apiserver import ApiServer, connected
@@ -138,20 +140,27 @@ def _seconds_until_shown(fleet: _Fleet, log: AuditLog, phase: str) -> float:
 
 def _idle(fleet: _Fleet, seconds: int) -> Iterator[Row]:
     """What the operator does while a promotion of every stack waits for a change."""
+    checked = _count_comparisons(fleet)
     log, used = AuditLog(fleet.cluster.audit_log), cpu_of(fleet.operator.process.pid)
     with MemoryMeter(fleet.operator) as meter:
         sleep(seconds)
     share, requests = (cpu_of(fleet.operator.process.pid) - used) / seconds, list(log.of_operator())
     sent = Counter(f"{request.verb} {request.resource}" for request in requests)
     print(f"  requests in {seconds} s: {', '.join(f'{count} {what}' for what, count in sent.most_common())}")
-    yield fleet.row(f"idle for {seconds} s: share of a core", f"{share:.1%}", "10%")
+    yield fleet.row(f"idle for {seconds} s: share of a core", f"{share:.1%}", "5%")
     yield fleet.row("idle: memory at the end, and its peak", f"{meter.totals[-1]}, {max(meter.totals)} MiB", "768 MiB")
-    yield fleet.row("idle: requests per second", f"{len(requests) / seconds:.1f}")
-    compared = defaultdict[str, list[datetime]](list)
-    for request in filter(_compares, requests):
-        compared[request.namespace].append(request.answered)
-    gap = max(map(_longest_gap, compared.values()), default=0)
-    yield fleet.row("idle: targets compared; longest gap", f"{len(compared)}; {gap:.0f} s", f"{fleet.size}; 60 s")
+    yield fleet.row("idle: requests per second", f"{len(requests) / seconds:.1f}", "10")
+    checks = _count_comparisons(fleet) - checked
+    rate = min(checks[_stack(number)] for number in range(fleet.size)) * 60 / seconds
+    yield fleet.row("idle: checks of a target per minute, at least", f"{rate:.1f}", "1")
+    yield fleet.row("idle: targets that were read again", str(len({r.namespace for r in requests if _compares(r)})))
+
+
+def _count_comparisons(fleet: _Fleet) -> Counter[str]:
+    """By stack. It includes those that a watch has answered."""
+    with urlopen(f"http://127.0.0.1:{fleet.operator.port}/metrics", timeout=_MAX_WAIT) as answer:
+        found = re.findall(r'lockflight_comparisons_total{[^}]*stack="([^"]+)"} (\d+)', answer.read().decode())
+    return Counter({stack: int(count) for stack, count in found})
 
 
 def _measure_etcd(cluster: Cluster, size: int) -> Iterator[Row]:
@@ -253,7 +262,9 @@ def _deploy_original(cluster: Cluster, work: Path) -> Original:
         for obj in _proposal(stack, _WAITING, chart):
             connected(cluster.kubeconfig("jo")).create(obj)
         wait_for("promotion", _WAITING, lambda status: status.get("phase") == "Waiting")
-        wait_for("environment", "production", lambda status: status.get("targets"))
+        wait_for(
+            "environment", "production", lambda status: reasons.DRIFTED in {c["type"] for c in status["conditions"]}
+        )
         wait_until_quiet(cluster.audit_log, limit=_MAX_WAIT)
     finally:
         operator.stop()

@@ -88,6 +88,8 @@ CORE = (
     "tests/e2e/test_emergency.py",
     "tests/e2e/test_persons.py",
     "tests/e2e/test_restart.py",
+    # A watch that misses a change would hide drift.
+    "tests/integration/adapters/test_version_watches.py",
     # Keeps the fakes of the simulation honest.
     "tests/simulation/test_real_server.py",
     # Input that a CRD accepts stops nobody.

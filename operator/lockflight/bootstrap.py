@@ -3,7 +3,7 @@
 import asyncio
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, closing
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
@@ -35,6 +35,7 @@ from lockflight.adapters.signatures import CheckpointKey, SignatureVerifier, Sig
 from lockflight.adapters.tool_settings import KubeToolSettings
 from lockflight.adapters.tools import AnyTools
 from lockflight.adapters.tunnel import Tunnels, may_connect
+from lockflight.adapters.version_watches import VersionWatches
 from lockflight.admission.shipped import earlier_target_policies, installed
 from lockflight.admission.writers import Guard
 from lockflight.api import reasons
@@ -134,6 +135,7 @@ async def operator(
         clock = judged_by or machine
         client = await KubeClient.connect()
         stack.push_async_callback(client.close)
+        version_watches = stack.enter_context(closing(VersionWatches(machine)))
         leader = LeaseLeader(
             client,
             machine,
@@ -205,6 +207,7 @@ async def operator(
             notify=Messenger(),
             metrics_servers=metrics_servers,
             deployment_slots=slots,
+            new_reads=version_watches.new_reads,
             documents=DocumentArchive(archive, _retention(settings).archive) if archive else None,
             options=Options(
                 root_namespace=settings.root_namespace,

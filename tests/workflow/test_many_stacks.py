@@ -49,13 +49,13 @@ async def _minutes(world: FakeWorld, count: int) -> None:
         await world.process.settle(most=50 * STACKS)
 
 
-async def _resyncs_with(world: FakeWorld, promotion: str) -> int:
-    """How many resyncs of an hour include the promotion."""
+async def _resyncs_with(world: FakeWorld, name: str, kind: str = "Promotion") -> int:
+    """How many resyncs of an hour include the object."""
     world.process.take()
     count = 0
     for _ in range(RESYNC_TURNS):
         world.process.resync()
-        count += Key("Promotion", world.stack, promotion) in world.process.take()
+        count += Key(kind, world.stack, name) in world.process.take()
     return count
 
 
@@ -107,6 +107,18 @@ async def test_a_promotion_that_waits_for_approvals_is_part_of_every_resync(fake
     promotion = await fake.promote(release, "production")
     await fake.settle()
     assert await _resyncs_with(fake, promotion) == RESYNC_TURNS
+
+
+async def test_a_change_in_review_is_checked_hourly_and_closes_with_its_review(fake: FakeWorld) -> None:
+    await fake.approved()
+    await fake.advance(minutes=1)
+    await fake.advance(minutes=1)
+    assert await _resyncs_with(fake, "chg-1", "ChangeRequest") == 1
+
+    await fake.review("chg-1")
+    await fake.settle()
+
+    assert (await fake.status("ChangeRequest", "chg-1"))["phase"] == "Closed"
 
 
 async def test_a_gate_that_is_checked_regularly_writes_nothing_until_it_opens(fake: FakeWorld) -> None:

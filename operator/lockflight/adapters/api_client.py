@@ -4,13 +4,18 @@ import asyncio
 import itertools
 import os
 import random
+import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
+from contextvars import ContextVar
+from dataclasses import dataclass
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from functools import partial
-from typing import Any, Final, TypeVar
+from pathlib import Path
+from typing import Any, Final, Protocol, TypeVar
 from urllib.parse import quote, urlencode
+from weakref import WeakSet
 
 import aiohttp
 from kubernetes.aio import config as kube_config
@@ -105,6 +110,30 @@ async def refuse_redirects(request: aiohttp.ClientRequest, send: aiohttp.ClientH
     return response
 
 
+@dataclass(frozen=True, slots=True, repr=False)
+class DirectAccess:
+    """What another HTTP library needs to send a request like a KubeClient."""
+
+    server: str
+    server_name: str | None
+    headers: Mapping[str, str]
+    new_tls_context: Callable[[], ssl.SSLContext]
+
+
+class _Closable(Protocol):
+    def close(self) -> None: ...
+
+
+def _trusting(ca_file: str | None) -> ssl.SSLContext:
+    return network.new_tls_context(Path(ca_file).read_bytes() if ca_file else b"")
+
+
+_ReadObserver = Callable[["KubeClient", str, str, Mapping[str, str], Mapping[str, Any] | None], None]
+READ_OBSERVER: Final[ContextVar[_ReadObserver | None]] = ContextVar("read observer", default=None)
+"""Is told of each impersonated request: client, user, path, query, and answer, which is empty if the object does not
+exist, and None for a write and after any other failure."""
+
+
 class KubeClient:
     """A client for one API server with one set of credentials. Close it after use."""
 
@@ -124,6 +153,8 @@ class KubeClient:
         self._server = server
         self._token = token
         self._max_bytes = max_bytes
+        self.other_connections: WeakSet[_Closable] = WeakSet()
+        """Those that were made with ``direct_access``. They are closed together with its own."""
 
     @property
     def _middleware(self) -> KubeMiddleware | None:
@@ -158,7 +189,7 @@ class KubeClient:
     async def log_in_again(self, kubeconfig: str) -> None:
         """Use the credentials in this file from now on. Requests in progress fail with UnreachableError."""
         before, self._api = self._api, await _api_client(kubeconfig)
-        await before.close()  # type: ignore[no-untyped-call]
+        await self._close(before)
 
     def replace_token(self, token: str) -> None:
         """Use this token instead of the kubeconfig's from now on. Requests in progress continue."""
@@ -169,7 +200,12 @@ class KubeClient:
 
     async def close(self) -> None:
         """Close all connections."""
-        await self._api.close()  # type: ignore[no-untyped-call]
+        await self._close(self._api)
+
+    async def _close(self, api: ApiClient) -> None:
+        for connection in self.other_connections:
+            connection.close()
+        await api.close()  # type: ignore[no-untyped-call]
 
     async def get(
         self,
@@ -184,7 +220,30 @@ class KubeClient:
         async def read() -> dict[str, Any]:
             return parse_answer(await self._send("GET", path, query=query, accept=accept, impersonate=impersonate))
 
-        return await self._with_retries("GET", read)
+        answer = None
+        try:
+            answer = await self._with_retries("GET", read)
+        except GoneError:
+            answer = {}
+            raise
+        finally:
+            if impersonate is not None and (observe := READ_OBSERVER.get()) is not None:
+                observe(self, impersonate, path, query or {}, answer)
+        return answer
+
+    async def direct_access(self) -> DirectAccess | None:
+        """None unless it reaches the server by HTTPS, without a proxy. Raises PortError."""
+        configuration = self._api.configuration
+        if configuration.proxy or configuration.cert_file or self._token or not configuration.host.startswith("https:"):
+            return None
+        _, _, headers, _, _ = await self._api.param_serialize("GET", "/", auth_settings=await self._auth())
+        if self._middleware is None:
+            return DirectAccess(configuration.host, None, headers, partial(_trusting, configuration.ssl_ca_cert))
+        credentials, proof = self._middleware.credentials, await self._middleware.proof()
+        if proof.authorization:
+            headers["Authorization"] = proof.authorization
+        new_tls_context = partial(credentials.new_tls_context, proof.certificate)
+        return DirectAccess(configuration.host, credentials.context.server_name or None, headers, new_tls_context)
 
     async def get_unparsed(self, path: str, *, accept: str = _JSON) -> bytes:
         """Like ``get``, but the text of the answer. Raises PortError."""
@@ -227,6 +286,9 @@ class KubeClient:
         impersonate: str | None = None,
     ) -> dict[str, Any]:
         """Send a POST, PUT or PATCH once. Retries only if the server did not accept the request. Raises PortError."""
+        if impersonate is not None and (observe := READ_OBSERVER.get()) is not None:
+            # The answer to a dry run also depends on webhooks.
+            observe(self, impersonate, path, {}, None)
         send = partial(
             self._send, method, path, query=query, body=body, content_type=content_type, impersonate=impersonate
         )

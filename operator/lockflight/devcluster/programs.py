@@ -114,6 +114,8 @@ def etcd(layout: Layout, ports: dict[str, int], ids: Identities) -> Program:
             *(f"--{prefix}trusted-ca-file={ids.etcd_ca.pair.cert}" for prefix in ("", "peer-")),
             "--unsafe-no-fsync",
             "--quota-backend-bytes=1073741824",
+            # As kubeadm sets it. Otherwise, watches of quiet resources get no bookmark for up to ten minutes.
+            "--watch-progress-notify-interval=5s",
             # A short election timeout makes a single member start faster.
             "--heartbeat-interval=100",
             "--election-timeout=500",

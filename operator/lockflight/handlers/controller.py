@@ -9,7 +9,7 @@ import structlog
 
 from lockflight.api import reasons
 from lockflight.api.auditrecord import AuditRecord
-from lockflight.api.changerequest import ChangeRequest
+from lockflight.api.changerequest import ChangePhase, ChangeRequest
 from lockflight.api.changesystem import ChangeSystem
 from lockflight.api.cluster import Cluster
 from lockflight.api.common import STACK_LABEL
@@ -60,7 +60,7 @@ DEBOUNCE_CROWDED = timedelta(seconds=30)
 """How long releases and environments may lag behind their promotions while many wait for a deployment slot. Gates do
 not rely on that status. Changes never wait like this: the API server relies on their phase to refuse edits."""
 RESYNC_TURNS = 12
-"""Promotions that wait for a watch event are added by every 12th resync: by default, once an hour."""
+"""Promotions and changes that wait for a watch event are added by every 12th resync: by default, once an hour."""
 
 _OPEN = (Outcome.PASSED, Outcome.NOT_APPLICABLE)
 _WAITING = (None, Phase.WAITING, Phase.ON_HOLD)
@@ -171,7 +171,7 @@ class Enqueuer:
     def resync(self) -> None:
         """Add unfinished objects again, because rights, ConfigMaps, and Secrets change without a watch event.
 
-        Promotions that wait for something else are added less often, because each costs several requests.
+        Those that wait for something else are added less often, because each costs several requests.
         """
         self._resyncs += 1
         self._add_with_namespaces(
@@ -228,7 +228,10 @@ def _finished(obj: AnyObject) -> bool:
 
 
 def _waits_for_event(obj: AnyObject) -> bool:
-    """Whether it is a promotion that cannot start until a watch reports something, or until a time in the queue."""
+    """Whether nothing can happen to it until a watch reports something, or until a time in the queue."""
+    if isinstance(obj, ChangeRequest):
+        # The right to review is checked when a review is written, but that to approve or ratify is checked here.
+        return obj.status.phase is ChangePhase.REVIEW and not (obj.status.debts or obj.status.missing_approvals)
     if not isinstance(obj, Promotion) or obj.status.phase not in _WAITING:
         return False
     found = {gate.reason for gate in obj.status.gates}

@@ -1,6 +1,7 @@
 """The Kubernetes API: Lockflight's own objects on the hub, target namespaces, and admission policies."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any, Protocol, runtime_checkable
@@ -280,3 +281,18 @@ class JobResult:
     succeeded: bool
     message: str
     log: str = ""
+
+
+class RecordedReads:
+    """What was read from a target, to tell later whether it has changed. This base class can never tell."""
+
+    def recording(self) -> AbstractContextManager[None]:
+        """Add what any port reads from a target inside of this."""
+        return nullcontext()
+
+    async def watch(self) -> None:
+        """Follow the objects from now on, if that is possible. Changes since they were read count, too."""
+
+    async def are_current(self) -> bool:
+        """Whether the same reads would have the same results now. False if that is unknown."""
+        return False

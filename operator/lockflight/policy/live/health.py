@@ -98,6 +98,13 @@ def unknown(target: TargetStatus, previous: TargetHealth | None, why: str, now: 
     return _in_state(previous or _first(target, now), HealthState.UNKNOWN, why, now)
 
 
+def is_steady(health: TargetHealth | None) -> bool:
+    """Whether it is healthy, and time alone cannot change it."""
+    return (
+        health is not None and health.state is HealthState.HEALTHY and not (health.crashes or health.incomplete_since)
+    )
+
+
 def _stopped_while_crashing(previous: TargetHealth | None, counts: Mapping[Ref, tuple[int, int]]) -> Ref | None:
     """The workload that only crashes no more because it has no pods. One that is idle and scaled to 0 is healthy."""
     if (

@@ -41,6 +41,7 @@ from lockflight.workflow.live.configuration import configuration_pending as conf
 from lockflight.workflow.live.configuration import refresh_configuration_pending
 from lockflight.workflow.live.drift import check_and_revert_drift, record_differences, unreported_drift
 from lockflight.workflow.live.health import check_health
+from lockflight.workflow.live.idle import IdleTargets
 from lockflight.workflow.live.own_work import read_expected, work_stamp
 from lockflight.workflow.live.pins import find_foreign_revisions
 from lockflight.workflow.live.routine import record_routine_work
@@ -178,6 +179,7 @@ async def compare_namespace(deps: Deps, namespace: TargetNamespace) -> None:
     for row in environment.status.targets:
         if row.namespace == namespace.name:
             deps.drift.invalidate(environment.in_cluster_of(row).target_key(row.application))
+            deps.comparisons.idle.pop((work_stamp(deps, environment, row) or "", row.namespace), None)
     await _compare_in_background(deps, environment)
 
 
@@ -247,12 +249,28 @@ def _environments_to_compare(deps: Deps) -> tuple[Environment, ...]:
 
 
 async def _compare_environment(deps: Deps, environment: Environment, compared: _Compared) -> None:
+    idle, reuses_reads = IdleTargets(deps, environment), bool(compared)
+    await idle.find()
+    environment, complete = await _compare_unless_idle(deps, environment, compared, idle)
+    if environment.spec.tier.rank >= Tier.UAT.rank:
+        meta = environment.metadata
+        for _ in range(len(idle) + len(complete)):
+            deps.metrics.count("comparisons_total", stack=meta.namespace, environment=meta.name)
+    for target in () if reuses_reads else complete:
+        await idle.watch(target, environment)
+
+
+async def _compare_unless_idle(
+    deps: Deps, environment: Environment, compared: _Compared, idle: IdleTargets
+) -> tuple[Environment, Sequence[TargetStatus]]:
+    """Returns the environment as it was written, and the targets that were completely compared."""
     is_recorded = environment.spec.tier.rank >= Tier.UAT.rank
     if is_recorded:
-        environment = await _compare_targets(deps, environment, compared)
+        environment = await _compare_targets(deps, environment, compared, idle)
     read = {key: Live(found.live, tuple(found.pods)) for key, found in compared.items() if found.pods is not None}
-    environment = await check_health(deps, environment, environment.status.targets, read)
-    effective, free = effective_environment(deps, environment), _free_targets(deps, environment)
+    active = [row for row in environment.status.targets if row not in idle]
+    environment = await check_health(deps, environment, active, read, idle.recording)
+    effective, free = effective_environment(deps, environment), _free_targets(deps, environment, idle)
     stamps = {(row.namespace, row.application): stamp for row, stamp in free}
     differing: dict[tuple[str, str], tuple[Difference, ...]] = {}
     live: dict[tuple[str, str], Mapping[Ref, Mapping[str, Any]]] = {}
@@ -267,36 +285,42 @@ async def _compare_environment(deps: Deps, environment: Environment, compared: _
                 if found.unread:
                     unread[place] = f"{environment.describe_target(row)}: {found.unread}"
         environment = await _write_condition(deps, environment, _describe_targets(deps, environment), unread.values())
-    earlier_drift = environment.status.drift
-    environment = await check_and_revert_drift(deps, environment, effective, [row for row, _ in free], live, stamps)
+    earlier_drift, targets = environment.status.drift, [row for row, _ in free]
+    environment = await check_and_revert_drift(
+        deps, environment, effective, targets, live, stamps, idle.recording_drift
+    )
     environment = await refresh_configuration_pending(deps, environment, effective)
-    for row, _ in free if is_recorded else ():
+    complete = [] if is_recorded else targets
+    for row in targets if is_recorded else ():
         selected, applied = environment.in_cluster_of(row), differing.get((row.namespace, row.application))
         differences = (*(applied or ()), *unreported_drift(deps, selected, row.application, applied or ()))
         is_complete = applied is not None and (row.namespace, row.application) not in unread
         await record_differences(deps, selected, row.application, differences, complete=is_complete)
         if is_complete:
-            deps.metrics.count("comparisons_total", stack=environment.metadata.namespace, environment=effective.name)
+            complete.append(row)
     if is_recorded:
         environment = await record_routine_work(deps, environment, effective, live, stamps, earlier_drift)
-    await refresh_tool_conditions(deps, environment, effective)
+    return await refresh_tool_conditions(deps, environment, effective), complete
 
 
-def _free_targets(deps: Deps, environment: Environment) -> list[tuple[TargetStatus, str]]:
+def _free_targets(
+    deps: Deps, environment: Environment, left_out: IdleTargets | tuple[()] = ()
+) -> list[tuple[TargetStatus, str]]:
     """The targets in which nothing is being deployed or removed, with their work stamps."""
-    stamped = ((row, work_stamp(deps, environment, row)) for row in environment.status.targets)
+    stamped = ((row, work_stamp(deps, environment, row)) for row in environment.status.targets if row not in left_out)
     return [(row, stamp) for row, stamp in stamped if stamp is not None]
 
 
-async def _compare_targets(deps: Deps, environment: Environment, compared: _Compared) -> Environment:
+async def _compare_targets(deps: Deps, environment: Environment, compared: _Compared, idle: IdleTargets) -> Environment:
     """Add what is missing in ``compared``. Returns the environment as it is afterwards."""
     effective = effective_environment(deps, environment)
     for row in environment.status.targets:
-        stamp = work_stamp(deps, environment, row)
+        stamp = None if row in idle else work_stamp(deps, environment, row)
         if stamp is None or (row.namespace, row.application, stamp) in compared:
             continue
         try:
-            found = await _compare_target(deps, environment.in_cluster_of(row), effective, row, stamp)
+            with idle.recording(row):
+                found = await _compare_target(deps, environment.in_cluster_of(row), effective, row, stamp)
         except PortError as problem:
             # Compare the others, and look for drift with what Helm's storage still has.
             log.warning("could not compare a target", name=row.application, problem=str(problem))

@@ -1,6 +1,7 @@
 """Detect drift as often as each Environment requires it, write it to status, and record it as unauthorized changes."""
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from datetime import timedelta
 from itertools import count
 from typing import Any, Final
@@ -34,13 +35,14 @@ _EARLY: Final = timedelta(seconds=20)
 _MOST_ROWS: Final = 64
 
 
-async def check_and_revert_drift(
+async def check_and_revert_drift(  # noqa: PLR0913
     deps: Deps,
     environment: Environment,
     effective: EffectiveEnvironment,
     free: Sequence[TargetStatus],
     live: Mapping[tuple[str, str], Mapping[Ref, Mapping[str, Any]]],
     stamps: Mapping[tuple[str, str], str] | None = None,
+    recording: Callable[[TargetStatus], AbstractContextManager[object]] = nullcontext,
 ) -> Environment:
     """Check the targets in ``free`` that are due, write the result, and revert what the rules allow.
 
@@ -53,7 +55,8 @@ async def check_and_revert_drift(
         selected = environment.in_cluster_of(row)
         if _is_due(deps, selected, effective, row):
             place = row.namespace, row.application
-            drift = await _find_drift(deps, selected, effective, row, live.get(place, {}))
+            with recording(row):
+                drift = await _find_drift(deps, selected, effective, row, live.get(place, {}))
             if stamps is not None and work_stamp(deps, environment, row) != stamps[place]:
                 # A promotion has started meanwhile. The target is checked after it.
                 continue

@@ -1,7 +1,7 @@
 """Check the health of what runs, and write it to the Environment's status when it changes."""
 
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 
 from lockflight.api import reasons
 from lockflight.api.common import STACK_LABEL, parse_duration
@@ -30,7 +30,11 @@ _WARNINGS = {
 
 
 async def check_health(
-    deps: Deps, environment: Environment, targets: Sequence[TargetStatus], read: Mapping[tuple[str, str, str], Live]
+    deps: Deps,
+    environment: Environment,
+    targets: Sequence[TargetStatus],
+    read: Mapping[tuple[str, str, str], Live],
+    recording: Callable[[TargetStatus], AbstractContextManager[object]] = nullcontext,
 ) -> Environment:
     """Check those of ``targets`` that are not being deployed. Returns the environment as it is afterwards.
 
@@ -41,7 +45,8 @@ async def check_health(
         if (stamp := work_stamp(deps, environment, target)) is None:
             continue
         live = read.get((target.namespace, target.application, stamp))
-        health = await _health(deps, environment.in_cluster_of(target), target, stamp, live)
+        with recording(target):
+            health = await _health(deps, environment.in_cluster_of(target), target, stamp, live)
         if work_stamp(deps, environment, target) == stamp:
             checked[target.namespace, target.application] = health
     before = {(each.namespace, each.application): each for each in environment.status.health or ()}

@@ -16,7 +16,7 @@ from lockflight.ports.audit import Audit, DocumentArchive
 from lockflight.ports.charts import Charts, Images, NoImages, NoSignatures, Signatures
 from lockflight.ports.clusters import Clusters, NoClusters, NoTokens, Tokens
 from lockflight.ports.helm import Helm
-from lockflight.ports.kubernetes import Admission, Hub, Target
+from lockflight.ports.kubernetes import Admission, Hub, RecordedReads, Target
 from lockflight.ports.metrics_servers import MetricsServers, NoMetricsServers
 from lockflight.ports.operator import Clock, Events, Leadership, Metrics, NoNotify, Notify
 from lockflight.ports.signatures import ArtifactSignatures, NoArtifactSignatures
@@ -160,6 +160,8 @@ class Deps:
     """A port; None without an archive."""
     lookups: Lookups = field(default_factory=Lookups)
     shared_reads: SharedReads = field(default_factory=SharedReads)
+    new_reads: Callable[[], RecordedReads] = RecordedReads
+    """A port."""
 
     def now(self) -> datetime:
         """The time of the clock."""

@@ -183,6 +183,8 @@ class Comparisons:
         """By the keys of ``applied``: all inputs of the last comparison that found no difference."""
         self.workloads: dict[tuple[str, str], Workloads] = {}
         """By the keys of ``applied``: the objects whose health is checked."""
+        self.idle: dict[tuple[str, str], tuple[object, Callable[[], Awaitable[bool]]]] = {}
+        """By the keys of ``applied``: inputs of the last check that found nothing, and its ``are_current``."""
         self._urgent: dict[str, TargetNamespace] = {}
         self.requested = asyncio.Event()
 
@@ -208,6 +210,7 @@ class Comparisons:
             del self._applied[key]
         self.matches = {key: inputs for key, inputs in self.matches.items() if key in kept}
         self.workloads = {key: workloads for key, workloads in self.workloads.items() if key in kept}
+        self.idle = {key: known for key, known in self.idle.items() if key in kept}
 
     def request(self, namespace: TargetNamespace) -> None:
         """Ask for a comparison out of turn."""
