@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench import admission, analyses, commands, deployers, fleet, gates, large, pages
+from bench import admission, analyses, commands, commits, deployers, fleet, gates, large, pages
 from bench.processes import MemoryMeter
 from bench.promotions import Measured, at_once, one_by_one, promote
 from bench.startup import OBJECTS, start_with_many
@@ -19,11 +19,24 @@ from bench.table import Row, Table
 from bench.world import STACK, World, name, plans, propose, world
 
 PARTS = ("gates", "promotions", "commands", "start", "approvals", "large", "fleet", "analyses", "pages", "deployers")
+_RUNS = 3
 
 
 def main() -> None:
     """Run everything and print the tables."""
-    chosen, table = _arguments(), Table()
+    chosen = _arguments()
+    # Otherwise each command would compile its modules again, which an installed one never does.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    if chosen.rows:
+        _measure(chosen).write(chosen.rows)
+    elif chosen.against or chosen.runs:
+        commits.compare(chosen.against, chosen.runs or _RUNS, sys.argv[1:])
+    else:
+        _measure(chosen).print_all()
+
+
+def _measure(chosen: argparse.Namespace) -> Table:
+    table = Table()
     if "gates" in chosen.only:
         _gates()
     if {"promotions", "commands", "start", "approvals"} & set(chosen.only):
@@ -42,7 +55,7 @@ def main() -> None:
         table.add(pages.measure())
     if "deployers" in chosen.only and chosen.rounds:
         table.add(deployers.measure(chosen.rounds))
-    table.print_all()
+    return table
 
 
 def _arguments() -> argparse.Namespace:
@@ -57,7 +70,13 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--settle-seconds", type=int, default=large.SETTLE_SECONDS, help="wait after large charts")
     parser.add_argument("--stacks", type=int, nargs="+", default=fleet.SIZES, help="sizes of the growing fleet")
     parser.add_argument("--idle-seconds", type=int, default=fleet.IDLE_SECONDS, help="how long the fleet is idle")
-    return parser.parse_args()
+    parser.add_argument("--against", nargs="+", default=(), metavar="COMMIT", help="take turns with these commits")
+    parser.add_argument("--runs", type=int, help=f"show the medians of so many runs (with --against: {_RUNS})")
+    parser.add_argument("--rows", type=Path, metavar="FILE", help="run only this checkout, once, and write JSON")
+    chosen = parser.parse_args()
+    if chosen.runs is not None and chosen.runs < 1:
+        parser.error("--runs has to be at least 1")
+    return chosen
 
 
 def _rows(w: World, applications: Sequence[str], chosen: argparse.Namespace) -> Iterator[Row]:
@@ -101,7 +120,7 @@ def _burst(w: World, what: str, applications: Sequence[str], version: str, chose
     yield meter.peak_row("600 MiB")
 
 
-def _pairs(what: str, found: Sequence[Measured], goal: str = "1.0") -> list[Row]:
+def _pairs(what: str, found: Sequence[Measured], goal: str = "0.8") -> list[Row]:
     middle = statistics.median
     ours, plain = middle(m.ours for m in found), middle(m.plain for m in found)
     cpu, plain_cpu = middle(m.ours_cpu for m in found), middle(m.plain_cpu for m in found)

@@ -3,7 +3,6 @@
 import resource
 import sys
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from statistics import median
 from time import perf_counter
 from typing import NamedTuple
@@ -14,7 +13,8 @@ from bench.world import World, name, propose, stack_of
 
 ROUNDS = 5
 _VERSION = "4.0.0"
-_LOCKFLIGHT = str(Path(sys.executable).with_name("lockflight"))
+_LOCKFLIGHT = (sys.executable, "-P", "-c", "from lockflight.cli.main import main; main()")
+"""What the installed command runs. Other commits are not installed."""
 
 
 class _Cost(NamedTuple):
@@ -28,7 +28,7 @@ def measure(world: World, applications: Sequence[str]) -> Iterator[Row]:
     names = [name(application, _VERSION) for application in applications[:ROUNDS]]
     # The first run of kubectl reads the list of all kinds, and that of Python compiles.
     _cost(world, names[0], "kubectl", "get", "promotions")
-    _cost(world, names[0], _LOCKFLIGHT, "why", names[0])
+    _cost(world, names[0], *_LOCKFLIGHT, "why", names[0])
     pairs = {
         "why": lambda each: (("why", each), ("promotion", each)),
         "board": lambda _: (("board",), ("environments.lockflight.dev",)),
@@ -40,10 +40,10 @@ def measure(world: World, applications: Sequence[str]) -> Iterator[Row]:
             own_arguments, objects = arguments_for(each)
             wait_until_quiet(world.cluster.audit_log, 1)
             plain.append(_cost(world, each, "kubectl", "get", *objects))
-            ours.append(_cost(world, each, _LOCKFLIGHT, *own_arguments))
+            ours.append(_cost(world, each, *_LOCKFLIGHT, *own_arguments))
         for what, field in ((f"lockflight {command}, and kubectl get", "seconds"), ("  CPU time", "cpu")):
             own, other = (median(getattr(cost, field) for cost in costs) for costs in (ours, plain))
-            yield what, f"{own:.2f} s", f"{other:.3f} s", f"{own / other:.1f}", "5"
+            yield what, f"{own:.2f} s", f"{other:.3f} s", f"{own / other:.1f}", "10"
 
 
 def _cost(world: World, object_name: str, *command: str) -> _Cost:

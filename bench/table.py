@@ -1,16 +1,22 @@
 """The table of results."""
 
-from collections.abc import Iterable
+import json
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
 
 Row = tuple[str, str, str, str, str]
 """What was measured, with Lockflight, without it, their ratio, and the goal."""
+
+_NUMBER = re.compile(r"(\d+(?:,\d{3})*(?:\.\d+)?)")
 
 
 class Table:
     """Prints each row as soon as it is known, so that a run that is stopped early loses nothing."""
 
-    def __init__(self) -> None:
-        self._rows: list[Row] = []
+    def __init__(self, rows: Iterable[Row] = ()) -> None:
+        self._rows = list(rows)
 
     def add(self, rows: Iterable[Row]) -> None:
         """Print and keep the rows."""
@@ -23,6 +29,40 @@ class Table:
         print()
         for row in (("", "Lockflight", "without", "ratio", "goal"), *self._rows):
             _print(row)
+
+    def write(self, file: Path) -> None:
+        """Write all rows as JSON."""
+        file.write_text(json.dumps(self._rows))
+
+
+def medians(runs: Iterable[Sequence[Row]]) -> Iterator[Row]:
+    """The rows of several runs as one. Below a ratio are its lowest and its highest value."""
+    repeated = defaultdict[tuple[str, int], list[Row]](list)
+    for rows in runs:
+        seen = Counter[str]()
+        for row in rows:
+            seen[row[0]] += 1
+            repeated[row[0], seen[row[0]]].append(row)
+    for (what, _), rows in repeated.items():
+        _, ours, other, ratios, goals = zip(*rows, strict=True)
+        yield what, _median(ours), _median(other), _median(ratios), goals[0]
+        if len(ratios) > 1 and all(map(_NUMBER.fullmatch, ratios)):
+            yield f"    ratios from {min(ratios, key=_value)} to {max(ratios, key=_value)}", "", "", "", ""
+
+
+def _median(cells: Sequence[str]) -> str:
+    """The median of each number in the cells; of two, the higher. If their words differ, all of the cells."""
+    split = [_NUMBER.split(cell) for cell in cells]
+    words = split[0][::2]
+    if any(each[::2] != words for each in split):
+        return " | ".join(cells)
+    columns = zip(*(each[1::2] for each in split), strict=True)
+    numbers = [sorted(column, key=_value)[len(cells) // 2] for column in columns]
+    return "".join(word + number for word, number in zip(words, [*numbers, ""], strict=True))
+
+
+def _value(number: str) -> float:
+    return float(number.replace(",", ""))
 
 
 def _print(row: Row) -> None:
