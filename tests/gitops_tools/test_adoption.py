@@ -1,6 +1,8 @@
 """``lockflight adopt --from``: the printed steps move running workloads into a stack, and replace no pod."""
 
 import json
+import re
+import shlex
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -99,8 +101,8 @@ class Legacy:
 
     def _is_applied(self) -> bool:
         obj = self.stack.get(self.kind, self.stack.name, self.tool.namespace)
-        status = obj["status"]
-        return "lastAppliedRevision" in status or (status["sync"]["status"] == "Synced" and "operation" not in obj)
+        is_synced = obj["status"].get("sync", {}).get("status") == "Synced" and "operation" not in obj
+        return is_synced or "lastAppliedRevision" in obj["status"]
 
     def _object(self, api_version: str, kind: str, name: str, **spec: Any) -> dict[str, Any]:
         metadata = {"name": name, "namespace": self.tool.namespace}
@@ -187,6 +189,25 @@ def test_the_printed_steps_replace_no_pod(
     if tool.name == "argocd" and not leaves_the_tool:
         (role,) = stack.get("appprojects", f"lockflight-deployer-{legacy.target}", tool.namespace)["spec"]["roles"]
         assert (role["groups"], len(role["policies"])) == (["shop"], 3)
+
+
+def test_the_old_deployer_is_resumed_as_printed(stack: Stack, tool: DeployerTool, git: GitServer) -> None:
+    legacy = Legacy(stack, tool, git.repository(stack.name, stack.folder / "work"))
+    legacy.deploy()
+    printed = stack.lockflight(
+        *("adopt", tool.namespace, f"--from={legacy.kind}/{stack.name}", "--env=production", "--tier=Production"),
+        *(f"--push=oci://{stack.cluster.registry}/{stack.name}", "--plain-http", "--deployer=helm"),
+        f"--output-dir={stack.folder / 'adopted'}",
+        person="admin",
+    ).stdout
+    until_the_pause = ("guard then only warns", "Create the stack", "Pause ")
+    commands = [c for text, own in steps_in(printed) if any(each in text for each in until_the_pause) for c in own]
+    (resume,) = re.findall(r"^# +(kubectl .* patch .*)", printed, re.MULTILINE)
+    for command in (*commands, shlex.split(resume)):
+        run_command(stack, *command)
+
+    stack.kubectl("delete", "deployment", "web", namespace=legacy.target)
+    eventually(lambda: "Deployment web" in legacy.objects(), "the tool to deploy again")
 
 
 HELM_RELEASES = """

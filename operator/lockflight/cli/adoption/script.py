@@ -11,6 +11,8 @@ from lockflight.cli import output
 from lockflight.policy.terms.status_text import join_names
 
 PIPE: Final = "|"
+OWN_MANAGER: Final = "--field-manager=lockflight-adopt"
+"""Flux removes what kubectl has set under its own name, also from a Namespace in Git."""
 
 _CHART: Final = '"$(lockflight chart lockflight-stack)"'
 _WIDTH: Final = 120
@@ -41,7 +43,7 @@ def keep_open(namespaces: Mapping[str, Sequence[str]]) -> Iterator[Step]:
         yield Step(
             "Let the old deployer go on working once the namespaces belong to the stack: the guard then only warns.",
             [
-                (*kubectl_in(c), "label", "namespace", "-l", each, f"{GUARD_LABEL}=Audit")
+                (*kubectl_in(c), "label", "namespace", OWN_MANAGER, "-l", each, f"{GUARD_LABEL}=Audit")
                 for c, each in selectors.items()
             ],
         )

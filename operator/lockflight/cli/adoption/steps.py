@@ -14,7 +14,7 @@ from lockflight.api.deployer import MANAGED_BY_LABEL, DeployerType
 from lockflight.cli.adoption.draft import Draft, Goal
 from lockflight.cli.adoption.helm_record import HelmRecord
 from lockflight.cli.adoption.origin import RESOURCES, Origin, title
-from lockflight.cli.adoption.script import PIPE, apply_stack, close_guard, keep_open, kubectl_in
+from lockflight.cli.adoption.script import OWN_MANAGER, PIPE, apply_stack, close_guard, keep_open, kubectl_in
 from lockflight.cli.adoption.script import Step as Step
 from lockflight.policy.tools.objects import annotation, at
 
@@ -38,7 +38,7 @@ def steps_of(
     there, lockflight = kubectl_in(goal.context), ("lockflight", "-n", goal.stack)
     yield Step(
         "Compare the draft with what runs, except for objects with secrets. Go on only if this prints nothing.",
-        [(*there, "diff", *_APPLY, "--field-manager=lockflight-adopt", "-f", str(folder / OBJECTS))],
+        [(*there, "diff", *_APPLY, OWN_MANAGER, "-f", str(folder / OBJECTS))],
     )
     yield from keep_open({goal.context: [draft.target]})
     if records_elsewhere(draft):
