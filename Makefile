@@ -40,14 +40,14 @@ PROGRAMS :=
 else
 PROGRAMS := --only helm,kubectl,registry,helm-engine,sigstore-verifier
 TESTS    := tests/e2e
-# Only kind can give a test a cluster of its own.
-ONLY     := -m 'not embedded$(if $(filter kubeconfig,$(CLUSTER)), and not own_cluster)'
+# A release waits for kind, so only what passes `make test-like-kind` runs there.
+ONLY     := -m '$(if $(filter kind,$(CLUSTER)),real_pods,not embedded and not own_cluster)'
 # Workers find each other's cluster by its state folder, which a foreign one does not have.
 WORKERS  := 0
 endif
 
 .DEFAULT_GOAL := help
-.PHONY: help setup name-cluster venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node screenshots check docs audit sbom bench surface crds lock clean
+.PHONY: help setup name-cluster venv demo test test-core test-slow test-all test-image times test-fast test-integration test-e2e test-faults test-charts test-upgrade simulate mutate soak test-platforms test-older older-kubernetes gitops test-gitops test-helm-controller test-tickets test-gitea test-metrics test-canaries real-node test-real-node test-like-kind screenshots check docs audit sbom bench surface crds lock clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -160,6 +160,9 @@ real-node: setup ## Build what `lockflight dev up --real-node` runs: kubelet, co
 test-real-node: real-node ## Run the main tests on a node that runs containers (Linux, as root, with PostgreSQL installed)
 	@.venv/bin/python tools/build_database.py
 	@$(RUN) pytest tests/real_node -p no:randomly $(ARGS)
+
+test-like-kind: real-node ## Run the tests for kind on the real node, without Docker (Linux, as root)
+	@$(RUN) tests.real_node.like_kind $(ARGS)
 
 check: setup ## Check style, types, architecture, generated files, and the Go programs
 	@.venv/bin/ruff check .

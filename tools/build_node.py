@@ -56,7 +56,7 @@ def main() -> int:
     try:
         build_programs(GoBuild(ROOT / "tools", WORK, environment))
         write_image("pause")
-        write_image("busybox", "httpd", "wget", "false")
+        write_image("busybox", "httpd", "wget", "true", "false")
         write_operator_image()
     except ProvisionError as error:
         print(f"\n{error}", file=sys.stderr)

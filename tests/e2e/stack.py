@@ -1,6 +1,7 @@
 """One stack for each test, and the commands that people run on it."""
 
 import json
+import os
 import shutil
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
@@ -26,7 +27,8 @@ if TYPE_CHECKING:
     from tests.e2e.clocked import MovableClock
 
 API = "lockflight.dev/v1alpha1"
-IMAGE: str = yaml.safe_load((asset("charts/sample-app") / "values.yaml").read_text())["image"]
+_SAMPLE_VALUES = yaml.safe_load((asset("charts/sample-app") / "values.yaml").read_text())
+IMAGE: str = os.environ.get("LOCKFLIGHT_TEST_IMAGE") or _SAMPLE_VALUES["image"]
 """This image exists, for clusters that run containers."""
 OTHER_IMAGE = "registry.example/other@sha256:" + "b" * 64
 EVIDENCE = ("static-analysis", "unit-tests", "integration-tests")

@@ -3,8 +3,12 @@
 import shlex
 from typing import Any
 
+import pytest
+
 from tests.commands import run_lockflight
 from tests.e2e.stack import SMOKE, Stack, eventually
+
+pytestmark = pytest.mark.real_pods
 
 RULE = {
     "approvals": [{"role": "ecab"}],

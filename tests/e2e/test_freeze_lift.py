@@ -5,6 +5,8 @@ import pytest
 from lockflight.devcluster.state import CommandFailedError
 from tests.e2e.stack import Stack, eventually
 
+pytestmark = pytest.mark.real_pods
+
 FREEZE = {
     "reason": "incident",
     "timeZone": "UTC",

@@ -3,8 +3,12 @@
 import re
 from datetime import UTC, datetime
 
+import pytest
+
 from lockflight.api import reasons
 from tests.e2e.stack import EVIDENCE, Stack, eventually
+
+pytestmark = pytest.mark.real_pods
 
 FOLLOWS = {"calendarRef": {"name": "yearly"}}
 

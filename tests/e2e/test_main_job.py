@@ -1,7 +1,11 @@
 """The main job: a release passes its gates on the way to production."""
 
+import pytest
+
 from lockflight.api import reasons
 from tests.e2e.stack import IMAGE, OTHER_IMAGE, SMOKE, Stack, eventually
+
+pytestmark = pytest.mark.real_pods
 
 FIVE = [
     {"name": "local", "tier": "Local"},

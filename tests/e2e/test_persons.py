@@ -8,6 +8,8 @@ from tests.e2e.stack import Stack
 from tests.names import CAB, DEVELOPER, SAM, STS
 from tests.waiting import eventually
 
+pytestmark = pytest.mark.real_pods
+
 KIM = "kim@bank.example"
 CHOSEN = f"{STS}/Admin/lee@bank.example"
 BOARD = (f"{CAB}/{SAM}", f"oidc:{SAM}", f"{CAB}/{KIM}", f"oidc:{KIM}", CHOSEN)

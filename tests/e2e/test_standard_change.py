@@ -1,6 +1,10 @@
 """Standard changes within and beyond their pattern."""
 
+import pytest
+
 from tests.e2e.stack import Stack, eventually
+
+pytestmark = pytest.mark.real_pods
 
 ENVIRONMENTS = [
     {"name": "integration", "tier": "Integration"},

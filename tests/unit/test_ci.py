@@ -10,7 +10,7 @@ from lockflight.admission.shipped import policies
 from lockflight.api import reasons
 from tests.documents import ROOT
 from tests.integration.admission.attacks import ATTACKS
-from tests.slow import CORE, EXCEPT, SLOW, is_slow
+from tests.slow import CORE, EXCEPT, PARTS, SLOW, is_slow, part_of
 
 
 def in_make_test(module: Path) -> bool:
@@ -53,7 +53,15 @@ def test_make_test_has_the_main_job_on_a_real_api_server() -> None:
     assert in_make_test(ROOT / "tests/e2e/test_main_job.py")
 
 
-def test_tests_that_start_a_control_plane_are_left_out_on_kind() -> None:
+def test_each_part_has_tests_for_kind_that_can_run_on_the_real_node() -> None:
+    """pytest fails if it selects nothing, and a tag would then publish nothing."""
+    texts = {module.name: module.read_text() for module in (ROOT / "tests/e2e").glob("test_*.py")}
+    marked = {name: text for name, text in texts.items() if "mark.real_pods" in text}
+    assert {part_of(f"tests/e2e/{name}") for name in marked} == set(PARTS)
+    assert [name for name, text in marked.items() if re.search(r"mark\.(embedded|own_cluster)", text)] == []
+
+
+def test_tests_that_start_a_control_plane_are_left_out_on_other_clusters() -> None:
     starts = re.compile(r"Cluster\.up\(|tests\.e2e\.targets|tests\.packaged")
     texts = {module.name: module.read_text() for module in (ROOT / "tests/e2e").glob("test_*.py")}
     unmarked = [name for name, text in texts.items() if starts.search(text) and "mark.embedded" not in text]

@@ -35,6 +35,7 @@ _SHARDS = 3
 _PARTLY_SLOW = ("test-integration", "test-e2e", "test-tickets")
 _IMAGE_PYTHON = "3.13"
 _PROMETHEUS = (needs.program("prometheus"), needs.program("promtool"))
+_NODE_PACKAGES = ("libseccomp-dev", "nftables")
 _KIND = (needs.docker, needs.program("kind"))
 
 SUITES = (
@@ -76,7 +77,8 @@ SUITES = (
         (needs.older_kubernetes, needs.program("zstd"), needs.program("java"), needs.program("mvn", "install Maven")),
         includes=("test-older",),
     ),
-    Suite("real-node", (("test-real-node",),), needs=(needs.root_on_linux,), packages=("libseccomp-dev", "nftables")),
+    Suite("real-node", (("test-real-node",),), needs=(needs.root_on_linux,), packages=_NODE_PACKAGES),
+    Suite("like-kind", (("test-like-kind",),), needs=(needs.root_on_linux,), packages=_NODE_PACKAGES),
     Suite("kind", (("test", "KIND=1"), ("test-core", "KIND=1")), 120, _KIND),
     Suite("kind-slow", (("test-slow", "KIND=1"),), 120, _KIND),
     Suite("soak", (("soak",),), 120),

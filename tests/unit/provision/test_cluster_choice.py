@@ -49,6 +49,11 @@ def test_kind_can_be_chosen(argument):
     assert make("test", argument) == ["uses kind nothing"]
 
 
+@pytest.mark.parametrize("target", ["test", "test-core", "test-slow"])
+def test_only_tests_that_opted_in_run_on_kind(target):
+    assert "-m 'real_pods'" in make("--dry-run", target, "KIND=1")[-1]
+
+
 def test_an_unknown_cluster_is_refused():
     (message,) = make("demo", "CLUSTER=production")
     assert "use embedded, kubeconfig, or kind" in message

@@ -21,6 +21,7 @@ func main() {
 		log.Fatal(http.ListenAndServe(":"+os.Args[3], logged(http.FileServer(http.Dir(os.Args[5])))))
 	case "wget":
 		fetch(os.Args[len(os.Args)-1])
+	case "true":
 	case "false":
 		os.Exit(1)
 	default:
