@@ -2,16 +2,17 @@
 
 Command, user, read-only root, environment, mounts, and service account are those of each Deployment. Unlike pods, the
 processes share the machine's network, and have no memory limit. Without --image, the image is built without Docker
-(Linux, as root); it then has this machine's Python, and there is no seccomp profile.
+(Linux, as root), and there is no seccomp profile. It then has this machine's Python, unless --buildah builds it.
 """
 
 import argparse
 import os
+import shutil
 import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from http.client import HTTPConnection, HTTPException
@@ -103,7 +104,17 @@ def problems_in(engine: Engine, cluster: Cluster, folder: Path) -> dict[str, str
         return problems | {name: f"exit code {each.process.returncode}\n{each.tail()}" for name, each in ended.items()}
 
 
-def engine_for(tag: str | None, folder: Path) -> Engine:
+def build_dockerfile(options: Sequence[str], layout: Path) -> Path:
+    """Build the Dockerfile with buildah, into an OCI layout with one layer."""
+    if shutil.which("buildah") is None:
+        sys.exit("buildah is not on PATH: apt-get install buildah runc")
+    command = ["buildah", "build", "--squash", f"--tag=oci:{layout}", *options, ROOT]
+    if code := subprocess.run(command, check=False).returncode:
+        sys.exit(code)
+    return layout
+
+
+def engine_for(tag: str | None, folder: Path, buildah_options: Sequence[str] | None) -> Engine:
     """Docker for an image that it has; without one, the image is built first."""
     if tag:
         if subprocess.run(["docker", "image", "inspect", tag], stdout=subprocess.DEVNULL, check=False).returncode:
@@ -114,6 +125,8 @@ def engine_for(tag: str | None, folder: Path) -> Engine:
             "Without Docker, this needs Linux and root. "
             "With it: docker build --tag lockflight:test . && make test-image ARGS='--image lockflight:test'"
         )
+    if buildah_options is not None:
+        return Unshare(build_dockerfile(buildah_options, folder / "layout"), folder)
     if code := subprocess.run([sys.executable, ROOT / "tools/build_image.py"], check=False).returncode:
         sys.exit(code)
     return Unshare(image("lockflight"), folder)
@@ -121,12 +134,14 @@ def engine_for(tag: str | None, folder: Path) -> Engine:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="make test-image", description=__doc__)
-    parser.add_argument("--image", help="an image that Docker has (default: build one without Docker; needs root)")
-    tag = parser.parse_args().image
+    source = parser.add_mutually_exclusive_group()
+    source.add_argument("--image", help="an image that Docker has (default: build one without Docker; needs root)")
+    source.add_argument("--buildah", nargs=argparse.REMAINDER, help="build the Dockerfile; the rest goes to buildah")
+    chosen = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="lockflight-image-") as name:
         folder = Path(name)
-        engine = engine_for(tag, folder)
+        engine = engine_for(chosen.image, folder, chosen.buildah)
         began = monotonic()
         cluster = Cluster.up(folder / "cluster", nodes=1)
         try:

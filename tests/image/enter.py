@@ -15,6 +15,16 @@ def mount(*arguments: str | Path) -> None:
     subprocess.run(["mount", *arguments], check=True)
 
 
+def inside(root: Path, path: str) -> Path:
+    """Where a path of the container is. Debian's link from /var/run to /run must not lead out of the image."""
+    place = root
+    for part in Path(os.path.normpath(path)).parts[1:]:
+        place /= part
+        if place.is_symlink():
+            place = inside(root, str("/" / place.parent.relative_to(root) / place.readlink()))
+    return place
+
+
 def mount_all(root: Path, plan: dict[str, Any]) -> None:
     mount("--bind", root, root)
     mount("--rbind", "/proc", root / "proc")
@@ -24,7 +34,7 @@ def mount_all(root: Path, plan: dict[str, Any]) -> None:
         mount("--bind", f"/dev/{device}", root / "dev" / device)
     read_only = [root] if plan["read_only_root"] else []
     for each in plan["mounts"]:
-        place = root / each["path"].lstrip("/")
+        place = inside(root, each["path"])
         place.mkdir(parents=True, exist_ok=True)
         if each["source"]:
             mount("--bind", each["source"], place)

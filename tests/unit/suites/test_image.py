@@ -2,10 +2,12 @@
 
 from pathlib import Path
 
+import pytest
 import yaml
 
 from tests.image.containers import ACCOUNT_FOLDER, container_of
 from tests.image.engines import Docker
+from tests.image.enter import inside
 
 DEPLOYMENT = """
 metadata: {name: agent}
@@ -41,3 +43,10 @@ def test_docker_gets_what_the_deployment_has_and_nothing_else(tmp_path: Path) ->
         *("--entrypoint=python", "image:1", "-m", "agent"),
     ]
     assert {file.name: file.read_text() for file in (tmp_path / "hub").iterdir()} == {"file": "secret"}
+
+
+@pytest.mark.parametrize("target", ["/run", "../run"])
+def test_a_mount_below_a_link_stays_in_the_image(target, tmp_path):
+    (tmp_path / "var").mkdir()
+    (tmp_path / "var/run").symlink_to(target)
+    assert inside(tmp_path, "/var/run/secrets") == tmp_path / "run/secrets"
