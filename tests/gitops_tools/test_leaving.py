@@ -2,7 +2,10 @@
 
 import json
 
+import pytest
+
 from tests.e2e.test_leaving import UNBIND, lockflight
+from tests.gitops_tools.repository import GitServer
 from tests.gitops_tools.service import Service
 from tests.waiting import eventually
 
@@ -34,4 +37,39 @@ def test_it_goes_back_to_helm(service: Service) -> None:
     values.write_text(leave(service))
     options = ("--version=1.0.0", "--plain-http", "--force-conflicts", "--wait", f"--values={values}")
     stack.helm("upgrade", service.helm_release, stack.chart()[0], "-n", service.target, *options)
+    check_that_nothing_is_lost(service, pods)
+
+
+@pytest.mark.parametrize("site", ["argocd"], indirect=True)
+def test_it_goes_to_an_application_of_the_team(service: Service, git: GitServer) -> None:
+    stack, pods, name = service.stack, service.pods(), f"{service.stack.name}-own"
+    stack.helm(
+        "pull", stack.chart()[0], "--version=1.0.0", "--plain-http", "--untar", f"--untardir={stack.folder / name}"
+    )
+    (chart,) = (file.parent for file in (stack.folder / name).glob("*/Chart.yaml"))
+    repository = git.repository(name, stack.folder / "work")
+    repository.commit({str(file.relative_to(chart)): file.read_text() for file in chart.rglob("*") if file.is_file()})
+    place = {"server": "https://kubernetes.default.svc", "namespace": service.target}
+    helm = {"releaseName": service.helm_release, "values": leave(service)}
+    specs = {
+        "AppProject": {
+            "sourceRepos": ["*"],
+            "destinations": [place],
+            "destinationServiceAccounts": [{**place, "defaultServiceAccount": "default"}],
+        },
+        "Application": {
+            "project": name,
+            "source": {"repoURL": repository.url, "path": ".", "helm": helm},
+            "destination": place,
+            "syncPolicy": {"automated": {"prune": True}},
+        },
+    }
+    account = f"--serviceaccount={service.target}:default"
+    stack.kubectl("create", "rolebinding", name, "--clusterrole=cluster-admin", account, namespace=service.target)
+    for kind, spec in specs.items():
+        metadata = {"name": name, "namespace": "argocd"}
+        service.api.create({"apiVersion": "argoproj.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec})
+    stack.kubectl(
+        "wait", "application", name, "--for=jsonpath={.status.sync.status}=Synced", "--timeout=2m", namespace="argocd"
+    )
     check_that_nothing_is_lost(service, pods)
