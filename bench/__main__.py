@@ -11,14 +11,26 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from bench import admission, analyses, commands, commits, deployers, fleet, gates, large, pages
+from bench import admission, analyses, commands, commits, deployers, fleet, gates, large, pages, writes
 from bench.processes import MemoryMeter
 from bench.promotions import Measured, at_once, one_by_one, promote
 from bench.startup import OBJECTS, start_with_many
 from bench.table import Row, Table
 from bench.world import STACK, World, name, plans, propose, world
 
-PARTS = ("gates", "promotions", "commands", "start", "approvals", "large", "fleet", "analyses", "pages", "deployers")
+PARTS = (
+    "gates",
+    "promotions",
+    "commands",
+    "start",
+    "approvals",
+    "writes",
+    "large",
+    "fleet",
+    "analyses",
+    "pages",
+    "deployers",
+)
 _RUNS = 3
 
 
@@ -45,6 +57,8 @@ def _measure(chosen: argparse.Namespace) -> Table:
         print(f"\n{os.cpu_count()} cores; one cluster for all rows; chart: 4 objects and a test", flush=True)
         with world(applications, profiled=chosen.profile) as w:
             table.add(_rows(w, applications, chosen))
+    if "writes" in chosen.only:
+        table.add(writes.measure(profiled=chosen.profile))
     if "large" in chosen.only:
         table.add(large.measure(chosen.large_charts, chosen.settle_seconds, upgrades=not chosen.no_upgrades))
     if "fleet" in chosen.only:
