@@ -205,6 +205,16 @@ HISTORIES = {
         Step("decide", {"change": "chg-first", "person": "alice", "word": "Rejected"}, within="Deploying"),
         *shipped("1.0.0", "first", components=("app", "web")),
     ),
+    "a rollback to a fix that has displaced an irreversible release changes nothing": (
+        Settings(),
+        step("approve_rules"),
+        step("follow_messages"),
+        step("build", release="next", flaw="irreversible"),
+        step("build", release="fix", kind="patch"),
+        step("change", release="fix", kind="Standard"),
+        step("promote", release="fix", environment="integration"),
+        step("promote", release="fix", environment="integration", rollback=True),
+    ),
     "a soak ends a few seconds after people have waited for the change window": (
         Settings(),
         step("approve_rules"),

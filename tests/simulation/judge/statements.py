@@ -90,8 +90,11 @@ def check_waiting(model: Model, promotion: Promotion, closed_gates: Mapping[str,
     if not promotion.is_urgent or not verifying or model.troubles - {"metrics"}:
         return
     # The model knows all that can stop a rollback under the same change, but not all that can stop an emergency.
-    is_free = is_back_out(model, promotion, now) and not any(
-        objections(model, promotion, model.rules.places(PRODUCTION)[0], now)
+    first = model.rules.places(PRODUCTION)[0]
+    is_free = (
+        is_back_out(model, promotion, now)
+        and any(first in use.starts for use in promotion.change.uses)
+        and not any(objections(model, promotion, first, now))
     )
     if is_free or closed_gates.keys() == {"Concurrency"}:
         model.expect(

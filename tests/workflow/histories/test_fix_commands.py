@@ -198,3 +198,15 @@ async def test_the_route_of_an_ended_promotion_gives_no_outdated_advice(company)
     await company.settle()
 
     assert "route: the usual one, because" in await company.run("jo", f"why {promotion}")
+
+
+async def test_nobody_is_told_to_repeat_a_test_where_a_higher_version_runs(company):
+    await candidate_in_uat(company)
+    await company.sign_off("payments-1.0.0-system-test", "quinn", "qa", "Withdrawn")
+    await company.settle()
+
+    said = await company.run("jo", "why payments-1.0.0")
+    planned = await company.run("jo", "plan payments-1.0.0 --env system-test")
+
+    assert "when that is settled, see lockflight -n payments plan payments-1.0.0 --env system-test" in said
+    assert "promote payments-1.0.0 --env system-test\n" not in said + planned

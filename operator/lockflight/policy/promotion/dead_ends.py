@@ -70,12 +70,15 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
         needs_upstream = all(map(_waits_for_upstream, open_)) and not _may_skip_environments(way)
         return _upstream(way, name, now, visited) if needs_upstream else None
     passage = _passage_through(way, name)
-    again = f"lockflight -n {way.stack} promote {release.metadata.name} --env {name}"
+    promote = f"lockflight -n {way.stack} promote {release.metadata.name} --env {name}"
+    again = f"run {promote}"
+    if _runs_higher_version(way, name):
+        again = f"see {plan_command(way.stack, release.metadata.name, name)} (a higher version runs there now)"
     if passage is not None:
         if passage.signed or release.spec.adopts is not None:
             return None
         if cause := passage.withdrawn or passage.unhealthy:
-            message = f"its result in {name} no longer counts ({cause}): when that is settled, run {again}"
+            message = f"its result in {name} no longer counts ({cause}): when that is settled, {again}"
             return DeadEnd(name, reasons.UPSTREAM_RESULT_WITHDRAWN, message)
     last = _last_deployment(own, now)
     if last is not None and last.status.phase is Phase.SUCCEEDED:
@@ -85,9 +88,9 @@ def _dead_end(way: Way, name: str, now: datetime, visited: frozenset[str]) -> De
         if last is not None:
             return _ended(way, last)
         if own or passage is not None:
-            message = f"it was promoted to {name} before, and did not pass: to try again, run {again}"
+            message = f"it was promoted to {name} before, and did not pass: to try again, {again}"
             return DeadEnd(name, reasons.NOT_AUTOMATIC, message)
-    found = (_refused(way, name, now), _upstream(way, name, now, visited), _not_automatic(way, name, again))
+    found = (_refused(way, name, now), _upstream(way, name, now, visited), _not_automatic(way, name, promote))
     return _first_final(list(filter(None, found)))
 
 

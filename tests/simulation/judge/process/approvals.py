@@ -48,7 +48,7 @@ class Reading:
         is_independent = not people & (change.editors | self.authors(change.release))
         relies_on_rules = self.is_strict or not (goes_back or change.type == "Emergency")
         is_current = word.edition == change.edition and not (
-            relies_on_rules and word.rules != facts.rules_of_production
+            relies_on_rules and word.rules != facts.rules_of_production(change.release)
         )
         setbacks = [each for each in self._setbacks(change.release) if each.spares is not change]
         is_void = (self.is_strict or not goes_back) and any(each.moment > word.moment for each in setbacks)

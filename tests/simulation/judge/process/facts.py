@@ -225,10 +225,9 @@ class Facts(Verdicts):
             self._calendar = spec, Calendar(first, settings.time_zone, settings.country, spec)
         return self._calendar[1]
 
-    @property
-    def rules_of_production(self) -> object:
-        """What an approval relies on, of all that people edit."""
-        return self.in_force(OWN_RULES).get("values"), self.in_force(BASELINE)["soak"]
+    def rules_of_production(self, release: Release) -> object:
+        """What an approval relies on, of all that people edit. An adopted release gets no values of the environment."""
+        return None if release.adopts else self.in_force(OWN_RULES).get("values"), self.in_force(BASELINE)["soak"]
 
     def target(self, release: Release, environment: str) -> Target:
         return self.targets[release.application, environment]
@@ -310,7 +309,7 @@ class Facts(Verdicts):
         release.setbacks.append(Setback(self.moment(), what, **details))
 
     def _decided(self, change: Change, word: Word) -> None:
-        word.edition, word.rules = change.edition, self.rules_of_production
+        word.edition, word.rules = change.edition, self.rules_of_production(change.release)
         # A change is for the first train that its lead time allows.
         ready = max(word.at, self.calendar.end_of_lead_time(change.created)[0])
         word.train = self.train_of(change.release, change, ready)

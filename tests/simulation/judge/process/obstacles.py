@@ -379,7 +379,10 @@ class Case:
         release, applied = self.release, [each for _, each in self.target.actions if each is not None]
         if release not in self.target.verified:
             yield Obstacle(4, "never verified", "it was never verified there")
-        if crossed := [each for each in applied if not each.is_reversible and each.order > release.order]:
+        crossed = [each for each in applied if not each.is_reversible and each.order > release.order]
+        # A fix may have displaced it in a test environment.
+        stays = not self.is_production and applied[-1:] == [release]
+        if crossed and not stays:
             yield Obstacle(4, "rollback across an irreversible release", f"{crossed[0].name} is irreversible")
         runs = self.target.runs
         if runs is not None and self.is_production and not self.target.is_broken and runs.order < release.order:
