@@ -81,6 +81,10 @@ _OTHERS: Mapping[str, Json] = {
     "pods": {"spec": _POD},
     "pods/ephemeralcontainers": {"spec": _POD | {"ephemeralContainers": [{"name": "debug", "image": "debug"}]}},
     "pods/eviction": {"apiVersion": "policy/v1"},
+    **{
+        f"{each}.apps/scale": {"apiVersion": "autoscaling/v1", "spec": {"replicas": 0}}
+        for each in ("deployments", "statefulsets")
+    },
     "replicasets.apps": {"spec": _WORKLOAD | {"replicas": 0}},
     "replicationcontrollers": {"spec": _WORKLOAD | {"replicas": 0, "selector": _MARKS["labels"]}},
     f"rolebindings.{_RBAC}": _BINDING,

@@ -55,7 +55,7 @@ def guarded(cluster: Cluster) -> World:
     annotations = {WRITERS: "user:lockflight-dev-admin create serviceaccounts/token"}
     root = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": ROOT, "annotations": annotations}}
     apply(cluster, json.dumps(root))
-    parts = [f"--show-only=templates/{name}.yaml" for name in ("rbac", "roles", "serviceaccount")]
+    parts = [f"--show-only=templates/{name}.yaml" for name in ("access", "rbac", "roles", "serviceaccount")]
     apply(cluster, template(cluster, "lockflight", *parts))
     await_roles(cluster)
     apply_when_known(cluster, template(cluster, "lockflight-stack", values=VALUES))
