@@ -8,6 +8,7 @@ import pytest
 from lupa import lua51
 
 from lockflight.api.changerequest import ChangePhase
+from lockflight.api.common import CREATOR_ANNOTATION
 from lockflight.api.kinds import LIVING
 from lockflight.api.promotion import Phase
 from lockflight.policy.records import ARGO_CD
@@ -161,7 +162,7 @@ async def test_automatic_promotions_are_not_pruned(fake: FakeWorld) -> None:
     await fake.settle()
     for kind, name in (("Promotion", f"{release}-integration"), ("ChangeRequest", f"{release}-production")):
         made = (await fake.raw(kind, name))["metadata"]
-        assert (made.get("labels", {}), made.get("annotations", {})) == ({}, {})
+        assert (made.get("labels", {}), list(made["annotations"])) == ({}, [CREATOR_ANNOTATION])
 
 
 async def test_a_synced_promotion_replaces_the_automatic_one(fake: FakeWorld) -> None:
