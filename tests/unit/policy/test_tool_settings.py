@@ -238,7 +238,9 @@ def test_windows_are_inherited_from_the_global_projects_that_select_the_project(
     spec = {"syncWindows": [window("deny", "0 8 * * *", "2h")]}
     inherited = {"metadata": {"namespace": "argocd", "name": "all"}, "spec": spec}
     (flaw,) = flaws(replace(ORDINARY, global_projects=(inherited,)))
-    assert "patch appproject all " in flaw.fix
+    patch, reload = flaw.fix.split(" && ")
+    assert "patch appproject all " in patch
+    assert reload.startswith(f"kubectl -n argocd annotate appproject {PROJECT} --overwrite ")
     assert flaws(replace(ORDINARY, global_projects=({}, inherited))) == ()
 
 

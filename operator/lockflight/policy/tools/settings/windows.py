@@ -7,12 +7,12 @@ because each component, and each rollback, is a sync of its own.
 import json
 import shlex
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta, tzinfo
 from itertools import islice
 from typing import Final
 
-from lockflight.api.common import Manifest
+from lockflight.api.common import GROUP, Manifest
 from lockflight.policy.calendar.times import InvalidTime, load_time_zone
 from lockflight.policy.tools.objects import at, text_at
 from lockflight.policy.tools.settings.cron import Schedule, parse_go_duration, parse_schedule
@@ -22,6 +22,7 @@ _MAX_STEPS: Final = 800
 """How many starts and ends of windows are looked at: a year of one that is daily."""
 _MINUTE: Final = timedelta(minutes=1)
 _ALWAYS: Final = parse_schedule("0 0 * * *"), timedelta(days=2)
+_RELOAD_ANNOTATION: Final = f"{GROUP}/reload"
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +39,8 @@ class Window:
     zone: tzinfo = UTC
     schedule_zone: tzinfo = UTC
     """From a prefix such as CRON_TZ=Europe/Berlin. Argo CD applies it on top of ``zone``."""
+    inherited_by: str = ""
+    """For a window of a global project: the Application's own project."""
 
     def is_active(self, when: datetime) -> bool:
         """Whether it has begun and not ended."""
@@ -77,14 +80,18 @@ class Closure:
 
 
 def windows_for(application: Manifest, projects: Sequence[Manifest]) -> Windows:
-    """Raises ValueError for a window that Argo CD cannot parse, and which therefore blocks every sync."""
+    """``projects`` are the Application's own, and then the global ones.
+
+    Raises ValueError for a window that Argo CD cannot parse, and which therefore blocks every sync.
+    """
     found = []
     for project in projects:
         namespace, name = text_at(project, "metadata", "namespace"), text_at(project, "metadata", "name")
+        inherited_by = "" if project is projects[0] else text_at(projects[0], "metadata", "name")
         for position, spec in enumerate(at(project, "spec", "syncWindows") or ()):
             try:
                 if window_applies(spec, application):
-                    found.append(_window(namespace, name, position, spec))
+                    found.append(replace(_window(namespace, name, position, spec), inherited_by=inherited_by))
             except ValueError as error:
                 msg = f"spec.syncWindows[{position}] of AppProject {namespace}/{name} is invalid: {error}"
                 raise ValueError(msg) from error
@@ -129,11 +136,18 @@ def exempting_command(windows: Windows) -> str:
     for each in windows:
         change = {"op": "add", "path": f"/spec/syncWindows/{each.position}/manualSync", "value": True}
         patches.setdefault((each.namespace, each.project), []).append(change)
-    return " && ".join(
+    commands = [
         f"kubectl -n {namespace} patch appproject {name} --type=json -p "
         + shlex.quote(json.dumps(patch, separators=(",", ":")))
         for (namespace, name), patch in patches.items()
+    ]
+    # Argo CD caches what a project inherits until that project itself changes, or until its next resync, minutes later.
+    inheriting = dict.fromkeys((each.namespace, each.inherited_by) for each in windows if each.inherited_by)
+    commands += (
+        f"kubectl -n {namespace} annotate appproject {name} --overwrite {_RELOAD_ANNOTATION}=$(date +%s)"
+        for namespace, name in inheriting
     )
+    return " && ".join(commands)
 
 
 def _states(applications: Sequence[Windows], now: datetime) -> Iterator[tuple[datetime, Windows]]:
