@@ -111,9 +111,13 @@ async def test_the_board_shows_a_release_that_was_unhealthy_in_its_watch_period(
 
 @pytest.mark.parametrize(
     ("creator", "words"),
-    [("system:serviceaccount:lockflight-system:lockflight", "Automatic rollback"), ("jo", "Manual rollback")],
+    [
+        ("system:serviceaccount:lockflight-system:lockflight", "Automatic rollback"),
+        ("jo", "Manual rollback"),
+        ("system:serviceaccount:flux-system:kustomize-controller", "Manual rollback"),
+    ],
 )
-async def test_a_rollback_by_the_operator_is_not_called_manual(api, opened, creator, words):
+async def test_only_a_rollback_by_the_operator_is_called_automatic(api, opened, creator, words):
     promotion = api.get("Promotion", "payments", "payments-2.3.1-production")
     promotion["spec"]["action"] = "Rollback"
     promotion["metadata"]["annotations"] = {CREATOR_ANNOTATION: creator}

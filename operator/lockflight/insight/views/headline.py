@@ -528,8 +528,8 @@ def _ended(promotion: Promotion, fate: Fate | None) -> Headline:
     tested = any(row.state == "Failed" for row in status.verification)
     match status.phase:
         case Phase.SUCCEEDED if promotion.spec.action is Action.ROLLBACK:
-            by_program = (promotion.metadata.creator or "").startswith("system:serviceaccount:")
-            is_automatic = by_program or (fate is not None and fate.came_automatically)
+            by_operator = promotion.metadata.creator is not None and promotion.metadata.may_be_by_operator
+            is_automatic = by_operator or (fate is not None and fate.came_automatically)
             return Headline("Automatic rollback" if is_automatic else "Manual rollback", Tone.ROLLBACK)
         case Phase.SUCCEEDED if status.adoption:
             return Headline("Adopted", Tone.QUIET)
