@@ -181,7 +181,8 @@ def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> No
     gates = promotion_view.gates(current, zone, everything=everything, changes=_changes(app))
     for text in since_then(current, fates, zone):
         output.line(text, 2)
-    for text in (*promotion_view.summary(current, _environment_of(app, current)), *describe_tools(current)):
+    summary = promotion_view.summary(current, _environment_of(app, current), _changes(app))
+    for text in (*summary, *describe_tools(current)):
         output.line(_without_repetition(text, gates, "stopped at gate"), 2)
     release = readable_release(app, current.spec.release_ref.name)
     for text in route_lines(release, current):

@@ -178,3 +178,14 @@ async def test_the_plan_of_a_standard_change_says_what_the_operator_has_found(co
     told = await company.run("jo", f"plan {patch} --env production")
     assert "nothing runs" not in told
     assert ("not checked for StandardPattern" in told) == fits
+
+
+async def test_a_rejected_lower_version_is_not_told_to_raise_the_change_that_it_has_got_since(company):
+    release = await company.build("payments", "1.0.1", **PATCH)
+    promotion = await company.promote(release, "integration", name="too-early")
+    await company.settle()
+    assert await company.gate(promotion, "Version") == "Downgrade"
+    await Reader(company, release).follow(until="change new")
+    answer = await company.run("jo", f"why {promotion}")
+    assert "change new" not in answer
+    assert f"plan {release} --env integration" in answer

@@ -298,6 +298,40 @@ def _is_outdated(gate: GateStatus, promotion: Promotion) -> bool:
     return has_ended and gate.outcome is not Outcome.DENIED
 
 
+def _current_message(gate: GateStatus, promotion: Promotion, changes: Sequence[ChangeRequest]) -> str:
+    """The stored message, unless it may recommend what was done since."""
+    if gate.reason == reasons.NO_MATCHING_CHANGE:
+        others = _other_open_changes(promotion, changes)
+        return f"there was no open change, but now there is ({', '.join(others)})" if others else gate.message
+    if not closed(gate) or not _has_command(gate.message):
+        return gate.message
+    if _is_outdated(gate, promotion):
+        return "it was still closed when the promotion ended"
+    if gate.reason == reasons.DOWNGRADE and (raised := _changes_raised_since(promotion, changes)):
+        stack, spec = promotion.metadata.namespace, promotion.spec
+        return (
+            f"a higher version ran there, but the release has got a change since ({', '.join(raised)}); see what is "
+            f"left to do: lockflight -n {stack} plan {spec.release_ref.name} --env {spec.environment_ref.name}"
+        )
+    return gate.message
+
+
+def _changes_raised_since(promotion: Promotion, changes: Iterable[ChangeRequest]) -> list[str]:
+    """The names of the release's changes that were raised after the promotion had ended."""
+    ended = promotion.status.finished_at
+    own = (each.metadata for each in changes if each.spec.release == promotion.spec.release_ref.name)
+    return sorted(each.name for each in own if ended and each.creation_timestamp and each.creation_timestamp >= ended)
+
+
+def current_result(promotion: Promotion, changes: Sequence[ChangeRequest]) -> str:
+    """The message of the condition Succeeded, which repeats those of closed gates, without outdated advice."""
+    succeeded = find(promotion.status.conditions, reasons.SUCCEEDED)
+    message = succeeded.message if succeeded else ""
+    for gate in filter(closed, promotion.status.gates):
+        message = message.replace(gate.message, _current_message(gate, promotion, changes))
+    return message
+
+
 def _has_command(message: str) -> bool:
     return "lockflight -n " in message or "kubectl -n " in message
 
@@ -311,7 +345,7 @@ def _next_step_for_programs(gate: GateStatus, promotion: Promotion, changes: Seq
     if _is_outdated(gate, promotion):
         return ""
     if _says_what_to_do(gate.message):
-        return gate.message
+        return _current_message(gate, promotion, changes)
     if gate.name in waiting_for_cluster(promotion):
         return _BY_REASON[reasons.CLUSTER_NOT_READY]
     return next_step(gate, promotion, changes)
@@ -424,7 +458,9 @@ def describe_watch(watch: WatchStatus) -> str:
     return f"{failed}; promotion {watch.rollback} was created to roll back to {watch.rollback_to}"
 
 
-def summary(promotion: Promotion, environment: Environment | None = None) -> Iterator[str]:
+def summary(
+    promotion: Promotion, environment: Environment | None = None, changes: Sequence[ChangeRequest] = ()
+) -> Iterator[str]:
     """The release, the environment, and the phase of a promotion. With its ``environment``, also what runs now."""
     spec, status = promotion.spec, promotion.status
     phase = status.phase or Phase.WAITING
@@ -441,13 +477,12 @@ def summary(promotion: Promotion, environment: Environment | None = None) -> Ite
         yield f"under change {change}"
     if status.covers is not None and status.covers.versions[1:]:
         yield f"brings {describe_versions(status.covers)}"
-    succeeded = find(status.conditions, reasons.SUCCEEDED)
-    if succeeded is None:
+    if find(status.conditions, reasons.SUCCEEDED) is None:
         yield "the operator has not processed it yet"
     elif instead is not None and phase is Phase.SUCCEEDED and _targets_of(promotion, environment):
         yield "it was adopted at the time" if status.adoption else "it was deployed and verified at the time"
-    elif succeeded.message:
-        yield succeeded.message if instead is None else f"when it ended: {succeeded.message}"
+    elif result := current_result(promotion, changes):
+        yield result if instead is None else f"when it ended: {result}"
     if status.watch is not None:
         yield f"watch period {status.watch.state.value}: {describe_watch(status.watch)}"
     yield from health_of_promotion(promotion, environment)
@@ -540,17 +575,14 @@ def waiting_for_cluster(promotion: Promotion) -> list[str]:
 
 def _gate(promotion: Promotion, gate: GateStatus, zone: tzinfo | None, changes: Sequence[ChangeRequest]) -> GateView:
     reason = "" if gate.reason == gate.outcome.value else f" {gate.reason}"
-    message = gate.message
-    if gate.reason == reasons.NO_MATCHING_CHANGE:
-        # The stored message has the command that raises one, which is right for as long as there is none.
-        if others := _other_open_changes(promotion, changes):
-            message = f"there was no open change, but now there is ({', '.join(others)})"
-    elif closed(gate) and _is_outdated(gate, promotion) and _has_command(message):
-        message = "it was still closed when the promotion ended"
+    message = _current_message(gate, promotion, changes)
     text = f"{gate.name}{reason}{f': {message}' if message else ''}"
+    shown = gate.model_copy(update={"message": message})
     if not closed(gate) or _is_outdated(gate, promotion):
-        return GateView(gate, text)
-    return GateView(gate, text, next_step(gate, promotion, changes), when(gate.retry_at, zone) if gate.retry_at else "")
+        return GateView(shown, text)
+    return GateView(
+        shown, text, next_step(gate, promotion, changes), when(gate.retry_at, zone) if gate.retry_at else ""
+    )
 
 
 def forecast(promotion: Promotion, zone: tzinfo | None = None) -> Iterator[str]:

@@ -9,7 +9,6 @@ from aiohttp import web
 from lockflight.api import reasons
 from lockflight.api.address import cluster_of
 from lockflight.api.changerequest import ChangeRequest
-from lockflight.api.common import find
 from lockflight.api.environment import Environment
 from lockflight.api.freezewindow import FreezeWindow
 from lockflight.api.promotion import GateStatus, Phase, Promotion
@@ -62,11 +61,11 @@ async def show(visit: Visit) -> web.Response:
     fates = objects.fates((stack,))
     fate = fates.of_promotion(promotion)
     shows_everything = "all" in visit.request.query
-    gates = view.gates(promotion, visit.zone, everything=shows_everything, changes=objects.all(ChangeRequest, (stack,)))
+    changes = objects.all(ChangeRequest, (stack,))
+    gates = view.gates(promotion, visit.zone, everything=shows_everything, changes=changes)
     order = {gate.name: position for position, gate in enumerate(closed_gates(promotion))}
     closed = sorted((gate for gate in gates if gate.closed), key=lambda each: order[each.gate.name])
     offered = (await offers.StackOffers.of(visit, objects, stack)).for_promotion(promotion)
-    succeeded = find(promotion.status.conditions, reasons.SUCCEEDED)
     environments = {each.metadata.name: each for each in objects.all(Environment, (stack,))}
     environment = environments.get(promotion.spec.environment_ref.name)
     return visit.page(
@@ -77,7 +76,7 @@ async def show(visit: Visit) -> web.Response:
         found=overview(promotion, release),
         headline=headline(promotion, visit.now, visit.zone, [change] if change else (), fate=fate),
         sentence=standing.describe_phase(promotion),
-        message=succeeded.message if succeeded else "",
+        message=view.current_result(promotion, changes),
         notes=[*route_lines(release, promotion), *health_of_promotion(promotion, environment), *view.notes(promotion)],
         fate=fate,
         since_then=list(since_then(promotion, fates, visit.zone, visit.now)),
@@ -146,7 +145,7 @@ async def _closed_gate(
     gate, phase = shown.gate, promotion.status.phase
     why = gate_headline(gate, visit.now, visit.zone, change)
     if phase is not None and phase.final:
-        # Its change and its freezes have moved on, so only the stored message is still true.
+        # Its change and its freezes have moved on, so only the message is still true.
         return _ClosedGate(gate, why, (), shown.next_step if phase in (Phase.REJECTED, Phase.EXPIRED) else "", ())
     names = (each.partition("/") for each in gate.freezes)
     freezes = [freeze for namespace, _, name in names if (freeze := objects.get(FreezeWindow, namespace, name))]
