@@ -4,6 +4,7 @@ import pytest
 
 from tests.workflow.company import live
 from tests.workflow.fixes import NEW, candidate_in_uat
+from tests.workflow.reader import Reader
 
 
 @pytest.fixture
@@ -33,3 +34,21 @@ async def test_reopening_a_change_says_that_its_lead_time_starts_again(company):
     printed = await company.run("jo", "change reopen chg-2")
     command = printed.partition("any lead time starts again; for the earliest start: ")[2].splitlines()[0]
     assert "earliest start Wed 2027-02-24 10:00" in await company.run("jo", command)
+
+
+@pytest.mark.parametrize("by_git", [False, True], ids=["as the messages say", "with manifests"])
+async def test_a_change_that_was_canceled_after_a_failure_does_not_stand_in_the_way_of_the_next(company, by_git):
+    release = "payments-1.1.0"
+    await company.approved("chg-2", release, "HelmRollback")
+    company.helm.fail("payments-app")
+    await company.until("2027-02-23")
+    await company.run("jo", "change cancel chg-2 --reason later")
+    if by_git:
+        await company.ask("chg-3", release, "HelmRollback")
+        await company.promote(release, "production", name="again")
+        await company.settle()
+        assert await company.gate("again", "ChangeControl") == "ApprovalsMissing"
+    else:
+        reader = Reader(company, release)
+        await reader.follow(until="promote")
+        assert [line.split()[3] for line in reader.ran] == ["change", "promote"]

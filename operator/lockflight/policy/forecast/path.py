@@ -27,6 +27,7 @@ from lockflight.policy.changes.base_release import is_behind_production
 from lockflight.policy.changes.expected_route import lacks_only_a_change, with_expected_route
 from lockflight.policy.changes.replacement import with_place
 from lockflight.policy.changes.route import route_of
+from lockflight.policy.changes.route_advice import change_command
 from lockflight.policy.environments.pause import time_between_clusters
 from lockflight.policy.environments.queue import ExpectedDuration, expected_duration
 from lockflight.policy.environments.waves import (
@@ -39,10 +40,11 @@ from lockflight.policy.forecast.assumptions import NEW_CHANGE, with_passage
 from lockflight.policy.forecast.clusters import forecast_further_clusters
 from lockflight.policy.forecast.forecast import Delay, StartForecast, forecast_start, people_to_act
 from lockflight.policy.forecast.outlook import Outlook, Stack
-from lockflight.policy.gates import evaluate_all
+from lockflight.policy.gates import evaluate, evaluate_all
 from lockflight.policy.gates.way_ahead import expected_path
 from lockflight.policy.snapshot import EffectiveEnvironment, GateInput, Snapshot
 from lockflight.policy.terms.commands import promote_command
+from lockflight.policy.terms.gate_traits import Cause, gates_where
 from lockflight.policy.terms.verdicts import NamedVerdict
 from lockflight.policy.upstream import find_passage
 
@@ -279,7 +281,11 @@ def _coming_stage(
     uncertain = _closed_for_own_reasons([each for each in gates if each.gate in outlook.not_evaluated], forecast)
     denied = next((v for v in uncertain if v.verdict.outcome is Outcome.DENIED), None)
     is_promoted = open_ is not None or _is_automatic(GateInput(s, release, s.environment, effective), now)
-    promotes = () if is_promoted or denied or forecast.blocked else (_promotes(s.promotion),)
+    promotes = (
+        ()
+        if is_promoted or denied or forecast.blocked
+        else (*_replaces_change(s, release, now), _promotes(s.promotion))
+    )
     # Without its change, the promotion of a lower version may be rejected.
     first = forecast.people[:1] if lacks_only_a_change(s, now) else ()
     people = (*first, *promotes, *forecast.people, *people_to_act(uncertain))
@@ -358,6 +364,15 @@ def _is_automatic(inputs: GateInput, now: datetime) -> bool:
         return False
     releases = tuple(s.releases_by_name.values())
     return higher_version(inputs.release, effective.name, s.upstream_uids, s.other_promotions, releases) is None
+
+
+def _replaces_change(s: Snapshot, release: Release, now: datetime) -> tuple[WaitingFor, ...]:
+    """The step before a promotion that would be refused under the present change."""
+    verdicts = evaluate(gates_where(lambda gate: gate.refuses_beforehand is Cause.CHANGE), s, now)
+    if all(each.verdict.outcome is not Outcome.DENIED for each in verdicts):
+        return ()
+    command = change_command(release, s.promotion.spec.environment_ref.name)
+    return (WaitingFor(who="requester", what=f"first raise another change: {command}"),)
 
 
 def _promotes(promotion: Promotion) -> WaitingFor:

@@ -296,8 +296,8 @@ def candidate_changes(context: ReadContext, promotion: Promotion) -> tuple[Chang
             covering.append(bulk_change)
     current = tuple(c for c in covering if c.status.phase is None or not c.status.phase.ended)
     if promotion.spec.action is not Action.ROLLBACK:
-        # A change that was carried out and only waits for its review permits nothing new.
-        current = tuple(c for c in current if not _is_used_up(c, environment)) or current
+        # A change that was carried out or canceled, and only waits for its review, permits nothing new.
+        current = tuple(c for c in current if c.spec.cancel is None and not _is_used_up(c, environment)) or current
     elif len(current) > 1:
         current = _chosen_for_rollback(context, promotion, current)
     answers = {refused_at: c for c in covering if (refused_at := _refused_at(c, promotion)) is not None}
