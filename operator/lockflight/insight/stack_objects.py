@@ -29,7 +29,7 @@ from lockflight.policy.forecast.outlook import (
     join_clusters,
     outlook,
 )
-from lockflight.policy.snapshot import ApplicationReleases, EffectiveEnvironment, Snapshot
+from lockflight.policy.snapshot import PLANNED_UID, ApplicationReleases, EffectiveEnvironment, Snapshot
 from lockflight.policy.terms.persons import persons_of
 from lockflight.policy.terms.plan import Revision
 from lockflight.policy.terms.rights import ASSUMED_RIGHTS, Question, Rights
@@ -160,7 +160,9 @@ class StackObjects:
         Without ``promotion``, it is for the open deployment, or for a new one.
         """
         name = release.metadata.name
-        planned = Meta(name=f"{name}-{environment}", namespace=self.stack, uid="planned", creation_timestamp=self._now)
+        planned = Meta(
+            name=f"{name}-{environment}", namespace=self.stack, uid=PLANNED_UID, creation_timestamp=self._now
+        )
         promotion = (
             promotion
             or self.open_promotion(name, environment)

@@ -38,9 +38,9 @@ from lockflight.operations.rollbacks import why_no_way_back
 from lockflight.operations.session import Session
 from lockflight.policy.changes.answers import standing_deferrals
 from lockflight.policy.changes.automatic import draft_change
+from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.changes.tickets import current_ticket
 from lockflight.policy.promotion.refusals import only_waits
-from lockflight.policy.terms.commands import review_command
 
 BY_PEOPLE: Final = (Strategy.MANUAL, Strategy.RESTORE, Strategy.ROLL_FORWARD)
 """The strategies that need steps."""
@@ -253,6 +253,6 @@ def cancel_change(app: Session, name: str, reason: str) -> tuple[Manifest, bool]
     if change.spec.cancel is not None:
         return manifest, False
     if (refusal := why_not_cancelable(change)) is not None:
-        review = f"run {review_command(app.namespace, name)}" if change.status.phase is ChangePhase.REVIEW else ""
+        review = f"run {review_command_for(change)}" if change.status.phase is ChangePhase.REVIEW else ""
         raise CliError(refusal, advice=review)
     return edit(app, CHANGE_REQUEST, manifest, edited_fields(change, {"cancel": {"reason": reason}})), True

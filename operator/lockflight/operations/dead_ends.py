@@ -25,7 +25,7 @@ from lockflight.operations.session import Session
 from lockflight.policy.changes.bulk import change_name_in_stack, qualified_name
 from lockflight.policy.promotion.dead_ends import DeadEnd, Way, find_dead_end
 from lockflight.policy.promotion.refusals import change_refusal, only_waits, release_refusal
-from lockflight.policy.snapshot import Snapshot
+from lockflight.policy.snapshot import PLANNED_UID, Snapshot
 from lockflight.policy.terms.verdicts import NamedVerdict, denied
 
 _READ_AGAIN_AFTER: Final = timedelta(seconds=15)
@@ -130,7 +130,7 @@ class Foresight:
             # The API server checks the name.
             change_request_ref=ChangeRef.model_construct(name=name, namespace=namespace or None) if change else None,
         )
-        meta = Meta(name=_PLANNED, namespace=stack, uid=_PLANNED, creation_timestamp=self._app.now())
+        meta = Meta(name=_PLANNED, namespace=stack, uid=PLANNED_UID, creation_timestamp=self._app.now())
         return objects.outlook(release, self._environment, Promotion(metadata=meta, spec=spec)).snapshot
 
     def _unread_bulk_changes(self, s: Snapshot, change: str | None) -> dict[str, NamedVerdict | None]:

@@ -41,6 +41,9 @@ DEPLOYED_PHASES = (Phase.SUCCEEDED, Phase.AWAITING_SIGN_OFF)
 FAILED_PHASES = (Phase.FAILED, Phase.ROLLED_BACK)
 _ENDED = frozenset((*DEPLOYED_PHASES, *FAILED_PHASES))
 
+PLANNED_UID = "planned"
+"""The UID of a promotion that does not exist, for which gates are asked in advance."""
+
 
 class TargetPromotions(tuple[Promotion, ...]):
     """All promotions to one target, in any order, with cached lookups."""
@@ -163,6 +166,8 @@ class Destination:
     calendar: ReleaseCalendar | None
     deployed: frozenset[str] = frozenset()
     """The digests of the releases that are in place there, even if their verification has failed."""
+    unused_change: str | None = None
+    """An open change of the stack that would deploy the release there. Only for advice."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -112,6 +112,8 @@ async def test_a_rollback_three_days_after_the_train(company, line):
     await company.until("2027-02-26")
     reader = Reader(company, "payments-1.0.0")
     told = await company.run("jo", line)
+    has_promotion = line.startswith("rollback")
+    assert (" abort " in await company.run("jo", "plan payments-1.0.0 --env production")) == has_promotion
     await reader.obey(told)
     for text in (told, await company.run("jo", "cab agenda"), await company.run("jo", "why payments-1.0.0")):
         assert "missed" not in text
@@ -189,3 +191,12 @@ async def test_a_rejected_lower_version_is_not_told_to_raise_the_change_that_it_
     answer = await company.run("jo", f"why {promotion}")
     assert "change new" not in answer
     assert f"plan {release} --env integration" in answer
+
+
+async def test_a_late_fix_with_an_ordinary_change_is_told_to_edit_that_one(company):
+    release = await company.build("payments", "1.1.1")
+    await company.ask("chg-2", release, "HelmRollback")
+    await company.settle()
+    reader = Reader(company, release)
+    await reader.follow(until="change ")
+    assert list(reader.ran) == ["lockflight -n payments change edit chg-2 --replaces payments-1.1.0"]

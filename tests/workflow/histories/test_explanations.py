@@ -88,6 +88,11 @@ async def test_an_emergency_says_what_it_owes_and_its_record_what_was_never_asse
     await company.advance(minutes=5)
     why = " ".join(company.read("why", "inc-1").stdout.split())
     assert re.search("change inc-1: Review .*--security-impact IMPACT.* Still to settle.*Ratification", why)
+    await company.advance(days=10)
+    blocked = await company.promote(await company.build("payments", "1.1.0"), "production")
+    await company.settle()
+    gates = {each["name"]: each for each in (await company.status("Promotion", blocked))["gates"]}
+    assert "--security-impact IMPACT" in gates["ReviewDebt"]["message"]
 
     review = "change review inc-1 --role cab --outcome Successful --summary Fixed"
     assert "state it with --security-impact" in await company.run("carl", review, exit_code=1)

@@ -49,8 +49,8 @@ def how_to_replace(s: Snapshot, now: datetime) -> str | None:
         if (place := _place_to_take(s, release, destination, now)) is None:
             continue
         command = change_command(release, destination.effective.name)
-        if s.change is not None and not s.bulk_change and destination.effective.name in s.change.spec.environments:
-            command = f"lockflight -n {s.stack} change edit {s.change.metadata.name}"
+        if destination.unused_change is not None:
+            command = f"lockflight -n {s.stack} change edit {destination.unused_change}"
         return (
             f"if it fixes {place.release}, it can take that one's place on train {place.train}: "
             f"{command} --replaces {place.release}"
@@ -101,7 +101,8 @@ def how_to_go_as_standard(s: Snapshot) -> str | None:
 def _standard_command(s: Snapshot, release: Release) -> str | None:
     for each in s.destinations[:1]:
         control = each.effective.spec.change_control
-        if RouteKind.STANDARD in each.routes.enabled and control is not None and control.standard is not None:
+        is_enabled = RouteKind.STANDARD in each.routes.enabled and control is not None and control.standard is not None
+        if is_enabled and each.unused_change is None:
             name, environment = release.metadata.name, each.effective.name
             return f"lockflight -n {s.stack} change new --release {name} --env {environment} --standard PATTERN"
     return None

@@ -15,7 +15,7 @@ from lockflight.policy.changes.replacement import replaced_by, with_place
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_go_as_standard, how_to_permit, how_to_replace
 from lockflight.policy.environments.settings import emergency_terms
-from lockflight.policy.snapshot import GateInput, needs_release_and_environment
+from lockflight.policy.snapshot import PLANNED_UID, GateInput, needs_release_and_environment
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
 _TIERS_WITH_TRAINS: Final = (Tier.UAT, Tier.PRODUCTION)
@@ -135,8 +135,10 @@ def _lead_time(inputs: GateInput, calendar: ReleaseCalendar, schedule: Trains, n
         message += f": its schedule ends before that, so move spec.schedule of {name}"
     elif inputs.rollback and emergency_terms(inputs.effective.spec.change_control) is not None:
         command, release = f"lockflight -n {inputs.snapshot.stack}", inputs.release
+        promotion = inputs.snapshot.promotion.metadata
+        aborts = "" if promotion.uid == PLANNED_UID else f"{command} abort {promotion.name}, then "
         message += (
-            f"; in an incident, run {command} abort {inputs.snapshot.promotion.metadata.name}, then {command} "
+            f"; in an incident, run {aborts}{command} "
             f"emergency rollback {release.spec.application} --to {release.metadata.name} --env {inputs.effective.name} "
             "--incident INCIDENT"
         )

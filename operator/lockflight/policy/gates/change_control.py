@@ -124,8 +124,8 @@ def _wrong_change(inputs: GateInput, change: ChangeRequest, control: ChangeContr
         )
     is_ordinary = spec.type is ChangeType.NORMAL and spec.hotfix is None and spec.replaces is None
     if inputs.snapshot.adopts and not is_ordinary:
-        command = change_command(inputs.release, environment, None)
-        return denied(reasons.CHANGE_TYPE_NOT_ALLOWED, f"an adoption needs an ordinary normal change: {command}")
+        message = f"an adoption needs an ordinary normal change, which {name} is not: create another change"
+        return denied(reasons.CHANGE_TYPE_NOT_ALLOWED, message)
     accepted = accepted_change_types(control)
     if spec.type not in accepted:
         allowed = ", ".join(accepted) or "none, because its spec.changeControl has no approvals"

@@ -9,9 +9,9 @@ from lockflight.api.changerequest import ChangeRequest
 from lockflight.api.environment_rules import Debt
 from lockflight.api.promotion import WaitingFor
 from lockflight.policy.changes.emergency import acceptance, is_emergency, next_due_date, open_debts, overdue_debts
+from lockflight.policy.changes.review import review_command_for
 from lockflight.policy.environments.settings import emergency_terms
 from lockflight.policy.snapshot import GateInput, needs_release_and_environment
-from lockflight.policy.terms.commands import review_command
 from lockflight.policy.terms.debts import describe_debt
 from lockflight.policy.terms.verdicts import Verdict, not_applicable, passed, waiting
 
@@ -45,12 +45,10 @@ def _overdue(changes: Sequence[ChangeRequest], overdue: Mapping[str, Sequence[De
         for name, debts in overdue.items()
     )
     reviewers = [WaitingFor(who="reviewers", what=f"settle the debts of {name}") for name in overdue]
-    first = next(iter(overdue))
-    accepted = acceptance(overdue[first])
-    namespace = next(change.metadata.namespace for change in changes if change.metadata.name == first)
+    first = next(change for change in changes if change.metadata.name in overdue)
+    accepted = acceptance(overdue[first.metadata.name])
     purpose = "to accept what cannot be made up for" if accepted else "to review it"
     message = (
-        f"{owed}: status.debts of the change says what is missing; {purpose}, run "
-        f"{review_command(namespace, first)}{accepted}"
+        f"{owed}: status.debts of the change says what is missing; {purpose}, run {review_command_for(first)}{accepted}"
     )
     return waiting(reasons.DEBT_OVERDUE, message, waiting_for=reviewers)

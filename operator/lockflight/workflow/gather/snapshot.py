@@ -407,7 +407,22 @@ def _destinations(context: ReadContext, objects: Objects, start: EffectiveEnviro
         if leads_there:
             calendar = calendar_of(context, environment.metadata.namespace, effective)
             deployed = frozenset(each.digest for each in environment.status.targets)
-            yield Destination(effective=effective, routes=effective.spec.routes, calendar=calendar, deployed=deployed)
+            yield Destination(
+                effective=effective,
+                routes=effective.spec.routes,
+                calendar=calendar,
+                deployed=deployed,
+                unused_change=_unused_change(context, objects.promotion, effective.name),
+            )
+
+
+def _unused_change(context: ReadContext, promotion: Promotion, environment: str) -> str | None:
+    stack, release = promotion.metadata.namespace, promotion.spec.release_ref.name
+    for change in context.store.by_index(ChangeRequest, Index.CHANGES_OF_RELEASE, stack, release):
+        has_ended = change.status.phase is not None and change.status.phase.ended
+        if environment in change.spec.environments and not (has_ended or change.spec.removes or change.status.used_by):
+            return change.metadata.name
+    return None
 
 
 def _upstream_environments(
