@@ -12,11 +12,12 @@ SORTS: dict[str, Callable[[int], History]] = {
     "long": process.long_history_of,
     "group": process.group_history_of,
     "adoption": process.adoption_history_of,
+    "advice": process.advised_history_of,
     "story": stories.history_of,
     "mixed": mixed.history_of,
     "mistakes": mixed.history_of_mistakes,
 }
-SHARES = {"process": 8, "long": 4, "group": 2, "adoption": 2, "story": 3, "mixed": 4, "mistakes": 1}
+SHARES = {"process": 8, "long": 4, "group": 2, "adoption": 2, "advice": 2, "story": 3, "mixed": 4, "mistakes": 1}
 """Of the time of a search."""
 
 

@@ -21,6 +21,8 @@ _UNKNOWN = "somebody-chooses"
 _TYPED = {"INCIDENT": "INC-2", "TEXT": "ask", "STRATEGY": "Manual", "REASON": "so it is"}
 _TYPED |= dict.fromkeys(("CHANGE", "RELEASE", "NAME", "HOTFIX", "PROMOTION"), _UNKNOWN)
 """A command for which the reader has to choose an object is left out."""
+_SECOND_COMMAND = re.compile(r"(?<=, then )lockflight")
+"""It only works after the one before it."""
 _FIRST_STEP = {"regular": "", "late": "Replacement", "patch": "Standard", "hotfix": "Hotfix", "config": "Normal"}
 """By kind of release: the change that says which route it takes."""
 
@@ -40,7 +42,7 @@ class ProcessActions(Adopters):
         asked.add(question)
         answer, lines = await run_as(self.stage, "jo", question), []
         self.model.expect(19, "why", answer.exit_code == 0, f"{question} is refused: {answer.output}")
-        for command, line in recommended_in(answer.output, _TYPED):
+        for command, line in recommended_in(_SECOND_COMMAND.sub("", answer.output), _TYPED):
             if _UNKNOWN in line:
                 continue
             if command not in _EXPLAINING:

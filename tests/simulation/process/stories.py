@@ -58,6 +58,7 @@ _GENERAL: dict[str, dict[str, tuple[Any, ...]]] = {
     "wait": {"hours": (2, 26, 4 * 24, 9 * 24)},
     **{each: {} for each in ("undo_edits", "lift", "revoke", "restart")},
 }
+_ORDINARY = ("build", "sign_off", "promote", "change", "approve", "wait_for")
 _LASTING = ("freeze", "hold_production")
 Steps = list[Step]
 
@@ -102,6 +103,21 @@ def adoption_history_of(seed: int) -> History:
     steps = [step("approve_rules"), *(step("deploy_by_hand", environment=each) for each in PATH)]
     steps += [*author.adoption(), *author.pick(*_PLOTS)(author), *author.false_adoption()]
     return History(settings_of(seed), tuple(author.scattered(steps, author.pick(0, 0, 1, 3))))
+
+
+def advised_history_of(seed: int) -> History:
+    """Another history, in which people ask ``why`` all the time, mostly after trouble, and do what it says."""
+    draw = random.Random(f"advice {seed}")  # noqa: S311 - it has to be repeatable
+    history = draw.choice((history_of, history_of, history_of, group_history_of, adoption_history_of))(seed)
+    steps, releases = [], []
+    for each in (each for each in history.steps if each.action != "follow_messages"):
+        steps.append(each)
+        releases += filter(None, [each.arguments.get("release")])
+        if releases and draw.random() < (0.1 if each.action in _ORDINARY else 0.5):
+            release = draw.choice((releases[-1], releases[-1], draw.choice(releases)))
+            numbers = draw.choices(_ARGUMENTS["obey"]["number"], k=draw.randint(1, 3))
+            steps += (step("obey", release=release, number=number) for number in numbers)
+    return replace(history, steps=tuple(steps))
 
 
 def settings_of(seed: int) -> Settings:

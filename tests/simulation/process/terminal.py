@@ -43,7 +43,7 @@ class _Api(FakeApi):
 
     def create(self, kind, namespace, body):
         if prefix := body["metadata"].get("generateName"):
-            names = (f"{prefix}{number}" for number in itertools.count(2))
+            names = (f"{prefix}x7k{number}p" for number in itertools.count(2))
             name = next(each for each in names if (kind.name, namespace, each) not in self.objects)
             body = {**body, "metadata": {"name": name, **body["metadata"]}}
         return self.get(kind, namespace, super().create(kind, namespace, body)["metadata"]["name"])

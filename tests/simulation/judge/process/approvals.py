@@ -159,9 +159,11 @@ class Reading:
             return ""
         release, runs = change.release, self.facts.target(change.release, PRODUCTION).runs
         is_based_on_production = runs is not None and (release.base == runs.name or release is runs)
+        # Approvals do not expire once the change is carried out.
+        is_approved = self.is_approved(change) or any(use.phase == "Succeeded" for use in change.uses)
         if change.type == "Emergency":
             has_base = is_based_on_production or not release.base
-            return "Emergency" if has_base and self.is_approved(change) else ""
+            return "Emergency" if has_base and is_approved else ""
         if change.type == "Standard":
             return "" if any(self.beyond_pattern(change)) else "Standard"
         if "replaces" in change.spec:
@@ -169,7 +171,7 @@ class Reading:
         if "hotfix" in change.spec:
             return "Hotfix" if is_based_on_production and self.approvers(change, "cab") else ""
         is_config = release.spec.get("type") == "Config"
-        return "Values" if is_config and is_based_on_production and self.is_approved(change) else ""
+        return "Values" if is_config and is_based_on_production and is_approved else ""
 
     def _may_replace(self, change: Change) -> bool:
         facts, release = self.facts, change.release
