@@ -137,8 +137,15 @@ async def end(world: World, records: Iterable[AuditRecord], *, messages: bool = 
                 pass
     for environment in ENVIRONMENTS:
         state[environment] = await world.running(environment)
-    state["sealed"] = sorted((r.spec.action, r.spec.subject.name, r.spec.key) for r in records)
+    state["sealed"] = sorted((r.spec.action, r.spec.subject.name, _comparable_key(r)) for r in records)
     return state
+
+
+def _comparable_key(record: AuditRecord) -> str:
+    """The key of an adverse event is made from a UID, which differs from run to run."""
+    if (adverse := record.spec.facts.get("adverseEvent")) is None:
+        return record.spec.key
+    return record.spec.key.replace(adverse["id"], f"{adverse['event']['type']} in {adverse['environments']}")
 
 
 def repeated_revisions(revisions: Iterable[Revision]) -> list[str]:

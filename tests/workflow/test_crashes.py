@@ -3,7 +3,7 @@
 import pytest
 
 from lockflight.policy.audit.chain import verify_records
-from lockflight.policy.terms.plan import Revision
+from lockflight.policy.terms.plan import HelmStatus, Revision
 from tests.workflow.faults import Killed, Kind, Strike
 from tests.workflow.scenarios import ENVIRONMENTS, SCENARIOS, Scenario, end, repeated_revisions
 from tests.workflow.world import FakeWorld
@@ -27,18 +27,25 @@ async def test_a_crash_at_any_write_leads_to_the_same_result(scenario: Scenario,
         await scenario(world)
         assert len(world.faults.calls) == ready
         world.faults.strike = Strike(at, kind)
+        killed = set()
         try:
             await world.settle()
         except Killed:
+            killed = {_name(each) for each in _revisions(world) if each.status is HelmStatus.PENDING_INSTALL}
             await world.restart()
         await world.advance(minutes=1)
         where = f"{kind} call {at}, {calls[at - 1]}"
         assert world.faults.strike is None, where
         assert await end(world, world.records()) == wanted, where
-        assert repeated_revisions(_revisions(world)) == [], where
+        # Helm marks a first installation as superseded even if it has never ended.
+        assert repeated_revisions(each for each in _revisions(world) if _name(each) not in killed) == [], where
         assert verify_records(world.stack, world.records()) == (), where
 
 
 def _revisions(world: FakeWorld) -> list[Revision]:
     names = [(world.target(e), f"{world.stack}-{c}") for e in ENVIRONMENTS for c in ("app", "api", "web")]
     return [kept.revision for place in names for kept in world.helm.history(*place)]
+
+
+def _name(revision: Revision) -> tuple[str, str, int]:
+    return revision.promotion_uid, revision.helm_release, revision.revision
