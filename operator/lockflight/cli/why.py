@@ -164,7 +164,7 @@ def _health_elsewhere(app: App, release: str, explained: Collection[str]) -> Ite
 
 def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
     # Only this question needs the gates.
-    from lockflight.operations.dead_ends import read_way
+    from lockflight.operations.dead_ends import read_way, with_refusal
     from lockflight.policy.promotion.dead_ends import find_dead_end
 
     way = read_way(app, release, root)
@@ -172,7 +172,8 @@ def _dead_ends(app: App, release: str, root: str) -> "list[DeadEnd]":
         return []
     by_tier = sorted(way.effective_environments.values(), key=lambda each: (each.spec.tier.rank, each.name))
     in_use = (each.name for each in by_tier if not each.spec.retired)
-    return list(dict.fromkeys(end for name in in_use if (end := find_dead_end(way, name, app.now())) is not None))
+    ends = dict.fromkeys(end for name in in_use if (end := find_dead_end(way, name, app.now())) is not None)
+    return [with_refusal(app, release, end) for end in ends]
 
 
 def _explain(app: App, current: Promotion, root: str, *, everything: bool) -> None:

@@ -228,6 +228,17 @@ def read_way(app: Session, name: str, root: str) -> Way | None:
     return Way(release, environments, rules.effective_environments, promotions, siblings, changes)
 
 
+def with_refusal(app: Session, release: str, end: DeadEnd) -> DeadEnd:
+    """The dead end, unless it asks for a promotion that would be rejected. Then the reason for that."""
+    asks_for_promotion = end.reason == reasons.NOT_AUTOMATIC and end.final
+    prospect = Foresight(app, release, end.environment).prospect() if asks_for_promotion else Prospect()
+    has_change = prospect.usable or any(map(only_waits, prospect.spent.values()))
+    refusal = prospect.refusal or (None if has_change else next(iter(prospect.spent.values()), None))
+    if refusal is None:
+        return end
+    return DeadEnd(end.environment, refusal.verdict.reason, f"{end.environment} rejects it: {refusal.verdict.message}")
+
+
 class DeadEnds:
     """For a command that polls: the stack is read again when something has moved, and otherwise now and then."""
 
