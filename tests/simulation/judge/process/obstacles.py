@@ -353,6 +353,8 @@ class Case:
             and each.release.order >= named.order
         ]
         if self._is_done(named):
+            if self.is_strict and any("hold" in each.spec for each in (named, *(each.release for each in own))):
+                return "was put on hold halfway"
             return "was deleted" if self.is_strict and named.was_deleted else ""
         if any(each.phase in EXECUTING and each.is_open for each in own):
             return "is being deployed"
