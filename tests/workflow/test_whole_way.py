@@ -264,9 +264,9 @@ async def test_a_failed_watch_period_rolls_back_every_cluster_that_has_it(world,
     ]
 
 
-@pytest.mark.parametrize(("step", "migrations"), [("pin", 3), ("end", 2)])
-async def test_the_operator_is_killed_in_the_deployment_the_back_out_and_the_rollback(world, step, migrations):
-    """The hook runs again only if its revision was left unfinished."""
+@pytest.mark.parametrize("step", ["pin", "end"])
+async def test_the_operator_is_killed_in_the_deployment_the_back_out_and_the_rollback(world, step):
+    """The hook runs once in each cluster, also if its revision was left unfinished."""
 
     async def in_next_revision():
         world.faults.meanwhile["record"] = partial(world.kill_after, step)
@@ -279,7 +279,7 @@ async def test_the_operator_is_killed_in_the_deployment_the_back_out_and_the_rol
     await world.kill_after(step)
     await world.roll_back()
     assert len(world.leaders) == 4
-    await world.assert_agreement("1.0.0", "1.0.0", migrations=migrations)
+    await world.assert_agreement("1.0.0", "1.0.0", migrations=2)
     assert len(await world.population()) == 3
 
 
