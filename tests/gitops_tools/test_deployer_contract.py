@@ -58,6 +58,7 @@ from lockflight.workflow.helm.deployers import deploy, uninstall
 from lockflight.workflow.helm.pin import Component
 from lockflight.workflow.helm.prepare import reclaim_fields
 from lockflight.workflow.runtime.deps import Deps
+from lockflight.workflow.runtime.store import Store
 from tests.approving import approved
 from tests.fakes import FakeLeadership
 from tests.real import client, helm_engine, make_charts, make_helm, new_namespace, push, sample
@@ -240,7 +241,7 @@ async def target(cluster: Cluster, client: KubeClient, sample: PulledChart, tmp_
         helm=helm,
         tools=AnyTools(helm, None, registries, clock),
         leadership=FakeLeadership(),
-        store=cast("Any", type("NoPromotions", (), {"promotion": staticmethod(lambda _: None)})),
+        store=Store(),
         **dict.fromkeys(("hub", "admission", "charts", "events", "metrics", "audit"), unused),
     )
     yield Target(cluster, deps, sample)
