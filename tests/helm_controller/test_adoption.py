@@ -12,6 +12,9 @@ import yaml
 from lockflight.devcluster.state import CommandFailedError
 from tests.e2e.stack import EVIDENCE, Stack, eventually
 from tests.gitops_tools.adoption import approve_change, approve_plan, run_command, steps_in
+from tests.gitops_tools.service import Service
+from tests.gitops_tools.site import Site
+from tests.gitops_tools.test_leaving import check_that_nothing_is_lost, leave
 
 PASSWORD, TOKEN = "hunter2", "t0k3n"
 EXTRAS = """
@@ -193,3 +196,22 @@ def test_what_post_renderers_have_patched_stays(stack: Stack, deployer: str) -> 
     assert "Secret shop-db stays as it is" in team.adopt(deployer, "Local")
     assert team.template()["metadata"]["annotations"]["patched"] == "by-flux"
     team.upgrade_and_roll_back("local")
+
+
+def test_a_service_that_leaves_goes_to_a_helm_release_with_its_pods(site: Site, stack: Stack) -> None:
+    service = Service(site, stack)
+    service.install(service.type)
+    service.create_tool_objects(service.type)
+    stack.wait_for_phase(service.release("1.0.0"), "Succeeded")
+    pods, values = service.pods(), yaml.safe_load(leave(service))
+    source = {"url": stack.chart()[0].removesuffix("/app"), "type": "oci", "insecure": True}
+    chart = {"chart": "app", "version": "1.0.0", "sourceRef": {"kind": "HelmRepository", "name": "own"}}
+    release = {"chart": {"spec": chart}, "values": values, "releaseName": service.helm_release}
+    for api, kind, spec in (
+        ("source.toolkit.fluxcd.io/v1", "HelmRepository", source),
+        ("helm.toolkit.fluxcd.io/v2", "HelmRelease", release),
+    ):
+        obj = {"apiVersion": api, "kind": kind, "metadata": {"name": "own"}, "spec": {**spec, "interval": "1h"}}
+        stack.kubectl("create", "-f", "-", stdin=json.dumps(obj), namespace=service.target)
+    stack.kubectl("wait", "--for=condition=Ready", "helmrelease/own", "--timeout=2m", namespace=service.target)
+    check_that_nothing_is_lost(service, pods)
