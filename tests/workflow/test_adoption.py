@@ -191,3 +191,17 @@ def test_only_the_withheld_part_of_a_text_may_differ(planned, running, is_equal)
     difference = difference_from_record([ApprovedObjects(rendered, rendered)], recorded, TARGET, 1)
 
     assert (difference is None) == is_equal
+
+
+@pytest.mark.parametrize(
+    ("events", "is_equal"),
+    [("pre-install,post-upgrade", True), ("pre-upgrade,pre-rollback", False), ("pre-delete", False), ("", False)],
+)
+def test_a_release_may_lack_only_the_hooks_that_never_run_again(events, is_equal):
+    rendered = [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app"}}]
+    metadata = {"name": "migrate", "annotations": {"helm.sh/hook": events} if events else {}}
+    recorded = [*rendered, {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata}]
+
+    difference = difference_from_record([ApprovedObjects(rendered, rendered)], recorded, TARGET, 1)
+
+    assert (difference is None) == is_equal

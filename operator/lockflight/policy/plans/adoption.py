@@ -12,6 +12,7 @@ from lockflight.api.common import Manifest
 from lockflight.api.release import WITHHELD, Release
 from lockflight.policy.plans.approved_objects import ApprovedObjects, identity_of
 from lockflight.policy.plans.difference import PlanDifference, VersionChange, VersionStep
+from lockflight.policy.plans.hooks import hook_events
 from lockflight.policy.plans.stand_ins import scalars
 from lockflight.policy.terms.commands import create_release_command
 from lockflight.policy.terms.plan import PlanProblem
@@ -20,6 +21,7 @@ _WITHHELD_IN_BASE64: Final = tuple(b64encode(WITHHELD[start : start + 24].encode
 """Base64 encodes three bytes at a time, so a longer text with the placeholder contains one of these."""
 _FLUX_LABELS: Final = "helm.toolkit.fluxcd.io/"
 """Flux adds these to what a chart renders."""
+_DEPLOYMENT_EVENTS: Final = frozenset({"pre-install", "post-install", "pre-upgrade", "post-upgrade"})
 
 
 def adopted_elsewhere(release: Release, environment: str) -> PlanProblem | None:
@@ -78,10 +80,19 @@ def _difference(rendering: ApprovedObjects, recorded: Sequence[Manifest], namesp
         [_without_flux_labels(_filled(obj, obj, by_identity.get(identity_of(obj)))) for obj in objects]
         for objects in (rendering.planned, rendering.planned_again)
     )
+    if not any(map(_is_spent_hook, planned)):
+        # What post-renderers have patched is adopted as plain manifests, without the chart's hooks.
+        recorded = [obj for obj in recorded if not _is_spent_hook(obj)]
     known = set(map(identity_of, planned))
     # A release of plain manifests has no Secrets.
     compared = (_without_flux_labels(obj) for obj in recorded if obj["kind"] != "Secret" or identity_of(obj) in known)
     return replace(rendering, planned=planned, planned_again=again).find_difference(compared, namespace, revision)
+
+
+def _is_spent_hook(obj: Manifest) -> bool:
+    """Whether it is a hook that no rollback, test, or removal of its revision runs."""
+    events = hook_events(obj)
+    return bool(events) and _DEPLOYMENT_EVENTS.issuperset(events)
 
 
 def with_live_secrets(planned: Manifest, again: Manifest, live: Manifest) -> Manifest:
