@@ -60,3 +60,17 @@ def test_patched_objects_become_manifests_unless_they_have_secret_values(tmp_pat
     assert (manifests.chart, "patched" in str(manifests.objects)) == (None, True)
     assert manifests.objects[0]["metadata"]["labels"] == {}
     assert (chart.chart, "lacks these patches" in chart.notes[0]) == (PUBLISHED, True)
+
+
+@pytest.mark.parametrize(
+    ("events", "is_refused"), [("pre-install,pre-upgrade", False), ("test", False), ("pre-upgrade,pre-rollback", True)]
+)
+def test_a_hook_that_patched_objects_would_lose_is_named_before_the_adoption(tmp_path, events, is_refused):
+    patched = replace(part("1.0.0", "patched"), is_post_rendered=True)
+    hook = {
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": "db", "annotations": {"helm.sh/hook": events}},
+    }
+    (note,) = build(replace(patched, record=replace(patched.record, hooks=[hook])), tmp_path).notes
+    assert ("will be refused" in note and "hooks for a rollback" in note) == is_refused

@@ -30,6 +30,7 @@ from lockflight.cli.yaml_output import dump_documents
 from lockflight.memory import MIB
 from lockflight.memory import files as bounded
 from lockflight.policy.live.facts import is_test_hook
+from lockflight.policy.plans.adoption import is_spent_hook
 from lockflight.policy.plans.approved_objects import identity_of
 from lockflight.policy.plans.hooks import is_hook
 from lockflight.policy.plans.manifests import objects_in
@@ -165,6 +166,8 @@ class Builder:
             alternative = ""
         elif self._spreads_secrets(built, namespace, archive):
             alternative = ", because values from a Secret reach other objects than Secrets"
+        elif not all(is_spent_hook(hook) or is_test_hook(hook) for hook in record.hooks):
+            alternative = ", because plain manifests would lose the chart's hooks for a rollback or a deletion"
         elif not self.can_push:
             alternative = ", or add --push oci://HOST/PATH"
         else:

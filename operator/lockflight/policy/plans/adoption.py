@@ -80,16 +80,16 @@ def _difference(rendering: ApprovedObjects, recorded: Sequence[Manifest], namesp
         [_without_flux_labels(_filled(obj, obj, by_identity.get(identity_of(obj)))) for obj in objects]
         for objects in (rendering.planned, rendering.planned_again)
     )
-    if not any(map(_is_spent_hook, planned)):
+    if not any(map(is_spent_hook, planned)):
         # What post-renderers have patched is adopted as plain manifests, without the chart's hooks.
-        recorded = [obj for obj in recorded if not _is_spent_hook(obj)]
+        recorded = [obj for obj in recorded if not is_spent_hook(obj)]
     known = set(map(identity_of, planned))
     # A release of plain manifests has no Secrets.
     compared = (_without_flux_labels(obj) for obj in recorded if obj["kind"] != "Secret" or identity_of(obj) in known)
     return replace(rendering, planned=planned, planned_again=again).find_difference(compared, namespace, revision)
 
 
-def _is_spent_hook(obj: Manifest) -> bool:
+def is_spent_hook(obj: Manifest) -> bool:
     """Whether it is a hook that no rollback, test, or removal of its revision runs."""
     events = hook_events(obj)
     return bool(events) and _DEPLOYMENT_EVENTS.issuperset(events)
