@@ -30,7 +30,10 @@ class ReadmeUser(Newcomer):
 
     def attach(self) -> Cluster:
         """Connect to the user's cluster."""
-        return Cluster.attach(default_state(self.cluster))
+        cluster = Cluster.attach(default_state(self.cluster))
+        # Without the node, the address of its registry is no longer one of this machine.
+        assert all(program.alive for program in cluster.status()), "an earlier test has left the cluster down"
+        return cluster
 
     def python_image(self) -> str:
         """The operator's image."""

@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-from lockflight.devcluster.node.outside import PROXY_PORT
+from lockflight.devcluster.node.plan import PROXY_PORT
 from tests.e2e.stack import SMOKE, Stack
 from tests.real_node.conftest import ReadmeUser, process_in_pod
 from tests.real_node.ledger import RESTRICTED

@@ -27,7 +27,6 @@ from lockflight.devcluster.state import (
     ProgramCrashedError,
     default_tools,
     exclusive,
-    free_ports,
     listening,
     private_folder,
     require_tools,
@@ -322,7 +321,7 @@ class Cluster(Access):
 
 
 def _usable(layout: Layout, tools: Path, nodes: int, *, real_node: bool) -> Record:
-    """The previous record if its ports are still free, else one with new ports."""
+    """The previous record or a new one. Only ports that are taken change, because stored objects name the others."""
     try:
         record = supervisor.load(layout)
     except NotUpError:
@@ -334,8 +333,15 @@ def _usable(layout: Layout, tools: Path, nodes: int, *, real_node: bool) -> Reco
         requirements.check_machine()
     running = {name: process for name, process in record.processes.items() if process.alive}
     record = replace(record, tools=tools, nodes=1 if record.real_node else max(nodes, record.nodes), processes=running)
-    ports = dict(zip(programs.PORTS, free_ports(len(programs.PORTS)), strict=True))
-    if record.ports and (running or not any(listening(port) for port in record.ports.values())):
-        # Records of earlier versions may lack a port.
-        return replace(record, ports=ports | record.ports)
-    return replace(record.without_processes(), ports=ports)
+    taken = set() if running else {name for name, port in record.ports.items() if listening(port)}
+    node_has_run = record.real_node and layout.log(programs.NODE).exists()
+    for name in ("kube-apiserver", "registry"):
+        # The node's address comes from the first port, and the names of its images from the second.
+        if node_has_run and name in taken:
+            msg = (
+                f"another program listens on port {record.ports[name]}, where the real node expects {name}: stop that "
+                f"program, or delete the cluster with lockflight dev down --name {layout.root.name} --purge"
+            )
+            raise DevClusterError(msg)
+    kept = {name: port for name, port in record.ports.items() if name not in taken}
+    return replace(record, ports=kept).with_ports(programs.PORTS)

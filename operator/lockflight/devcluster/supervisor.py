@@ -131,6 +131,12 @@ class Record:
         """Add or replace a person."""
         return replace(self, people={**self.people, person.name: person.groups})
 
+    def with_ports(self, names: Sequence[str]) -> Record:
+        """Choose a free port for each name that has none."""
+        # Recorded ports look free while their programs are not running.
+        unused = (port for port in free_ports(len(self.ports) + len(names)) if port not in self.ports.values())
+        return replace(self, ports=dict(zip(names, unused, strict=False)) | self.ports)
+
     def without_process(self, name: str) -> Record:
         """Remove a process."""
         return replace(self, processes={n: process for n, process in self.processes.items() if n != name})
@@ -253,10 +259,7 @@ class Supervisor:
         """The port with this name. The first call chooses a free one."""
         self.reload()
         if name not in self.record.ports:
-            # Recorded ports look free while their programs are not running.
-            taken = set(self.record.ports.values())
-            port = next(port for port in free_ports(len(taken) + 1) if port not in taken)
-            self.record = replace(self.record, ports={**self.record.ports, name: port})
+            self.record = self.record.with_ports([name])
             self.record.save(self.layout)
         return self.record.ports[name]
 

@@ -10,8 +10,7 @@ from typing import Any
 
 import yaml
 
-from lockflight.devcluster.node.outside import PROXY_PORT
-from lockflight.devcluster.node.plan import Command, Link, NodePlan
+from lockflight.devcluster.node.plan import PROXY_PORT, Command, Link, NodePlan
 from lockflight.devcluster.programs import Identities
 from lockflight.devcluster.state import Layout, private_folder
 

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from lockflight.devcluster.node.plan import NodePlan
+from lockflight.devcluster.node.plan import PROXY_PORT, NodePlan
 from lockflight.devcluster.node.requirements import CGROUPS
 from lockflight.devcluster.state import LOOPBACK
 
@@ -95,9 +95,6 @@ async def _remove_groups(name: str) -> None:
                     folder.rmdir()
         await asyncio.sleep(0.05)
 
-
-PROXY_PORT = 3128
-"""The port of the proxy that containerd uses for public registries."""
 
 _REQUEST_SECONDS = 30
 

@@ -10,6 +10,9 @@ from pathlib import Path
 
 from lockflight.devcluster.state import write_private
 
+PROXY_PORT = 3128
+"""The port of the proxy that containerd uses for public registries."""
+
 _FIRST = ipaddress.IPv4Address("198.18.0.0")
 """Addresses reserved for benchmarks between two hosts (RFC 2544), which real networks do not use."""
 
