@@ -17,6 +17,11 @@ from tests.platforms.simulations import SIMULATIONS
 from tests.waiting import eventually
 
 CHANGE = "--env production --title t --reason r --assessment a --security-impact none --strategy Manual --step ask"
+EMERGENCY_ACCESS = {
+    "level": "Edit",
+    "purpose": "Operations",
+    "subjects": [{"kind": "Group", "name": "lockflight-break-glass"}],
+}
 
 
 @pytest.fixture(params=SIMULATIONS)
@@ -72,7 +77,9 @@ def test_a_release_reaches_production(simulation, simulated, tmp_path):
         "releasers": [{"kind": "Group", "name": "developers"}, {"kind": "User", "name": simulation.developer}],
         "approvers": {"cab": [{"kind": "User", "name": simulation.approver}]},
     }
-    stack.install(TWO, people=people)
+    integration, production = TWO
+    production = production | {"spec": production["spec"] | {"access": [EMERGENCY_ACCESS]}}
+    stack.install([integration, production], people=people)
 
     def run_as(user, *arguments):
         done = stack.lockflight("--as", user, *arguments, person="admin")
