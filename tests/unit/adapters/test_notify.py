@@ -138,7 +138,7 @@ class MailServer:
                 writer.write(b"334 \r\n")
                 self.logins.append(base64.b64decode(await reader.readline()))
                 writer.write(b"535 5.7.3 Authentication unsuccessful\r\n" if self.refuses else b"235 2.7.0 ok\r\n")
-            elif self.refuses and self.refuses in (word, line):
+            elif self.refuses and self.refuses in (word, line.lower()):
                 writer.write(b"550 secret\r\n")
             elif word == "DATA":
                 data = True
@@ -165,7 +165,7 @@ async def test_a_mail_is_handed_over() -> None:
     async with await asyncio.start_server(mail.serve, "127.0.0.1", 0) as server:
         address = named(f"smtp://127.0.0.1:{server.sockets[0].getsockname()[1]}")
         await Messenger().mail(address, MAIL_TO_CAB, "", "")
-    assert "rcpt TO:<cab@bank.example>" in mail.lines
+    assert "rcpt to:<cab@bank.example>" in map(str.lower, mail.lines)
     assert any(line.startswith("Subject: [payments] Approve chg-1") or "=?utf-8?" in line for line in mail.lines)
 
 
@@ -187,7 +187,7 @@ async def test_a_mail_is_refused(refuses: str, username: str, said: str) -> None
 
 async def test_a_recipient_that_is_refused_among_others_is_reported() -> None:
     mail = email(Message((ITEM,), (ITEM,)), "", "lockflight@bank.example", ["jo@bank.example", "cb@bank.example"], NOW)
-    async with await asyncio.start_server(MailServer("rcpt TO:<cb@bank.example>").serve, "127.0.0.1", 0) as server:
+    async with await asyncio.start_server(MailServer("rcpt to:<cb@bank.example>").serve, "127.0.0.1", 0) as server:
         with pytest.raises(PartlyDeliveredError) as error:
             await Messenger().mail(named(f"smtp://127.0.0.1:{server.sockets[0].getsockname()[1]}"), mail, "", "")
     assert error.value.refused == {"cb@bank.example": 550}
