@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from time import monotonic
 
 _WORKED_SECONDS = 30.0
@@ -35,7 +36,10 @@ def keep_running(command: Sequence[str], worked_seconds: float = _WORKED_SECONDS
             process = subprocess.Popen(command)
             if stopping:
                 process.terminate()
-            code = process.wait()
+            # Without a timeout, a signal that arrives just before the wait would only be handled after it.
+            while (code := process.poll()) is None:
+                with suppress(subprocess.TimeoutExpired):
+                    process.wait(timeout=1)
             if stopping or code == 0 or monotonic() - began < worked_seconds:
                 return code if code >= 0 else 128 - code
             print(f"exit code {code}: starting it again", flush=True)

@@ -26,9 +26,11 @@ def test_sigterm_stops_the_program_for_good() -> None:
         sys.executable,
         "-m",
         "lockflight.devcluster.restart",
-        "sh",
-        "-c",
-        "trap 'exit 7' TERM; echo ready; read x",
+        sys.executable,
+        "-uc",
+        # A shell's trap misses a signal that arrives just before the shell blocks.
+        "from signal import *; pthread_sigmask(SIG_BLOCK, [SIGTERM]); print('ready'); alarm(60); "
+        "sigwait([SIGTERM]); exit(7)",
     ]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as running:
         assert running.stdout is not None
