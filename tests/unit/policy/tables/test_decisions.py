@@ -23,6 +23,7 @@ from lockflight.policy.approvals.required import (
     rules_needing_approval,
 )
 from lockflight.policy.approvals.train_window import TrainWindow
+from lockflight.policy.environments.effective import merge_baseline
 from lockflight.policy.terms.baselines import baseline_for_tier
 from tests.unit.policy.builders import (
     EVERYBODY,
@@ -178,7 +179,8 @@ def test_independent_approvers_do_not_release_in_the_stacks_of_the_change(made, 
 
 
 @pytest.mark.parametrize(
-    ("rules", "label", "is_problem"), [(INDEPENDENT, "", True), (INDEPENDENT, "Function", False), (ITSM, "", False)]
+    ("rules", "label", "is_problem"),
+    [(INDEPENDENT, "", True), (INDEPENDENT, "Person", True), (INDEPENDENT, "Function", False), (ITSM, "", False)],
 )
 def test_independence_needs_the_label_that_enforces_it(rules, label, is_problem):
     assert bool(decisions.separation_unenforced(rules, {INDEPENDENCE_LABEL: label})) is is_problem
@@ -368,6 +370,13 @@ def test_a_person_submits_each_generation_of_a_programs_change(given, lacks):
 
 def test_each_role_needs_its_largest_count():
     assert merge_role_counts([needs(cab=1, qa=2), needs(cab=3, qa=1)]) == needs(cab=3, qa=2)
+
+
+@pytest.mark.parametrize(("named_by_baseline", "namespaces"), [({"name": "bank"}, (ROOT,)), (None, (STACK, ROOT))])
+def test_a_stack_cannot_replace_the_calendar_of_its_baseline_with_a_namesake(named_by_baseline, namespaces):
+    own = environment(calendarRef={"name": "bank"})
+    baseline = environment(namespace=ROOT, calendarRef=named_by_baseline)
+    assert merge_baseline(own, baseline, [own]).calendar_namespaces(STACK, ROOT) == namespaces
 
 
 def test_the_oldest_baseline_of_a_tier_counts():

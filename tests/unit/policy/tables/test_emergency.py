@@ -516,3 +516,8 @@ def test_a_bypass_of_unreviewed_commits_owes_their_reviews(monkeypatch):
     verdicts = dict.fromkeys(reasons.GATES, passed()) | {reasons.EVIDENCE: waiting(reasons.REVIEW_MISSING, "")}
     (owed,) = emergency_bypass(s, passed()).apply(verdicts, NOW, judge)[reasons.EVIDENCE].skipped_gates
     assert owed.replaced_commits == ("a" * 40,)
+
+
+def test_a_reviewer_is_not_told_to_accept_a_missing_ratification_or_review():
+    owed = map(debt, ("Ratification", "Soak", "Review", "Soak"))
+    assert rules.acceptance(owed) == " --accept Soak"

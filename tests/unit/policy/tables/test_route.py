@@ -18,6 +18,7 @@ from tests.unit.policy.builders import (
     EMERGENCY,
     FIVE,
     NOW,
+    OTHER_IMAGE,
     approval,
     calendar,
     change,
@@ -26,6 +27,7 @@ from tests.unit.policy.builders import (
     environment,
     hours,
     passage,
+    planned,
     promotion,
     release,
     revision,
@@ -327,6 +329,7 @@ def test_what_runs_or_ran_in_production_needs_no_train(made, given, permits):
         (HOTFIX, UAT, HOTFIX_RULES, True),
         (HOTFIX, SYSTEM_TEST, HOTFIX_RULES, False),
         (HOTFIX, UAT, calendar(), False),
+        (LATE, FIVE[0], calendar(), True),
         (LATE, UAT, calendar(), True),
         (LATE, production(), calendar(), True),
         (LATE, production(None), calendar(), False),
@@ -618,3 +621,14 @@ def test_gate_order_needs_all_that_is_left_of_a_path_and_never_skips_tier_local(
 def test_gate_order_does_not_ask_a_hotfix_that_runs_for_its_whole_path_again():
     fix = release(type="Hotfix", passed=(passage(), passage("production")), **OF_RUNNING)
     assert judge(reasons.ORDER, scene(change(), **RUNS | {"release": fix})).open
+
+
+@pytest.mark.parametrize(
+    ("upstream", "reason"),
+    [((passage(images=(OTHER_IMAGE,)),), reasons.PASSED), ((), reasons.IMAGE_NOT_TESTED_UPSTREAM)],
+)
+def test_a_release_that_runs_in_production_gets_another_image_only_if_that_was_tested_upstream(upstream, reason):
+    running = release(passed=(*upstream, passage("production")))
+    s = scene(change(), **RUNS | {"release": running, "plan": planned(images=[OTHER_IMAGE])})
+    assert route_of(s, NOW, for_gates=True).runs_here
+    assert judge(reasons.ARTIFACTS, s).reason == reason

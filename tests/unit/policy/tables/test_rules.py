@@ -6,7 +6,8 @@ from functools import reduce
 import pytest
 
 from lockflight.api.identities import Identities
-from lockflight.policy.approvals.decisions import new_rule_approvals
+from lockflight.api.in_force import InForce
+from lockflight.policy.approvals.decisions import new_rule_approvals, questions
 from lockflight.policy.audit.chain import rule_spec_as_written
 from lockflight.policy.gates.rules import (
     RuleChange,
@@ -128,3 +129,12 @@ def test_the_first_decision_on_a_rule_chooses_between_its_current_and_its_former
         *(approval("a", plan_digest=digests[each]) for each in order),
     )
     assert rule_digest(with_status(rule, approvals=entries)) == digests[order[0]] != digests[order[1]]
+
+
+def test_the_rights_of_a_rules_approver_are_not_checked_again_once_it_is_in_force():
+    rule = environment(governance={"approvals": [{"role": "cab"}]})
+    content = rule_digest(rule, ["uat"])
+    pending = with_status(rule, approvals=(approval("gus", plan_digest=content),))
+    sealed = with_status(pending, in_force=InForce(generation=1, plan_digest=content, approvals=(0,), independent=True))
+    assert "gus" in {each.user for each in questions(world(environment=pending))}
+    assert "gus" not in {each.user for each in questions(world(environment=sealed))}

@@ -402,11 +402,11 @@ def test_tool_settings_stop_the_first_cluster_if_a_later_one_never_opens():
     )
 
 
-def test_a_gate_is_closed_if_it_is_in_any_cluster():
-    second = replace(world(**IN_B), deployer_has_access=False)
-    assert [each.gate for each in evaluate_all(world(other_clusters=(second,)), NOW) if not each.verdict.open] == [
-        reasons.BINDING
-    ]
+@pytest.mark.parametrize(("in_first", "in_second"), [(True, False), (False, True)])
+def test_a_gate_is_closed_if_it_is_in_any_cluster(in_first, in_second):
+    second = replace(world(**IN_B), deployer_has_access=in_second)
+    first = replace(world(other_clusters=(second,)), deployer_has_access=in_first)
+    assert [each.gate for each in evaluate_all(first, NOW) if not each.verdict.open] == [reasons.BINDING]
 
 
 REQUESTED = {"history": (HistoryEntry(phase=Phase.WAITING, at=ago(5), message="seen"),)}
