@@ -62,7 +62,7 @@ def _measure(chosen: argparse.Namespace) -> Table:
     if "large" in chosen.only:
         table.add(large.measure(chosen.large_charts, chosen.settle_seconds, upgrades=not chosen.no_upgrades))
     if "fleet" in chosen.only:
-        table.add(fleet.measure(chosen.stacks, chosen.idle_seconds))
+        table.add(fleet.measure(chosen.stacks, chosen.idle_seconds, freeze=not chosen.no_freeze))
     if "analyses" in chosen.only:
         table.add(analyses.measure())
     if "pages" in chosen.only:
@@ -84,6 +84,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--settle-seconds", type=int, default=large.SETTLE_SECONDS, help="wait after large charts")
     parser.add_argument("--stacks", type=int, nargs="+", default=fleet.SIZES, help="sizes of the growing fleet")
     parser.add_argument("--idle-seconds", type=int, default=fleet.IDLE_SECONDS, help="how long the fleet is idle")
+    parser.add_argument("--no-freeze", action="store_true", help="leave the fleet idle without freezing it first")
     parser.add_argument("--against", nargs="+", default=(), metavar="COMMIT", help="take turns with these commits")
     parser.add_argument("--runs", type=int, help=f"show the medians of so many runs (with --against: {_RUNS})")
     parser.add_argument("--rows", type=Path, metavar="FILE", help="run only this checkout, once, and write JSON")

@@ -63,7 +63,7 @@ class _Fleet:
         return f"{self.size} stacks: {what}", found, "", "", goal
 
 
-def measure(sizes: Sequence[int] = SIZES, idle_seconds: int = IDLE_SECONDS) -> Iterator[Row]:
+def measure(sizes: Sequence[int] = SIZES, idle_seconds: int = IDLE_SECONDS, *, freeze: bool = True) -> Iterator[Row]:
     """The rows of the table, each as soon as it is known."""
     sizes = sorted(set(sizes))
     with TemporaryDirectory(prefix="lockflight-fleet-") as folder:
@@ -76,7 +76,7 @@ def measure(sizes: Sequence[int] = SIZES, idle_seconds: int = IDLE_SECONDS) -> I
             # They would see half of a copy, and create the rest themselves. Nothing has to be started from now on.
             for program in ("kube-controller-manager", "kube-scheduler", "kwok"):
                 cluster.stop_companion(program)
-            freezes: dict[int, float] = {}
+            freezes: dict[int, float] | None = {} if freeze else None
             for before, size in pairwise((1, *sizes)):
                 with _step(f"{size - before} stacks are copied"):
                     _add_copies(cluster, original, range(before, size))
@@ -88,9 +88,9 @@ def measure(sizes: Sequence[int] = SIZES, idle_seconds: int = IDLE_SECONDS) -> I
 
 
 def _measure_size(
-    cluster: Cluster, folder: Path, size: int, idle_seconds: int, freezes: dict[int, float]
+    cluster: Cluster, folder: Path, size: int, idle_seconds: int, freezes: dict[int, float] | None
 ) -> Iterator[Row]:
-    """Adds the seconds until the freeze was shown to ``freezes``, which has those of the smaller sizes."""
+    """Adds the seconds until a freeze was shown to those of the smaller sizes in ``freezes``, unless that is None."""
     began, log = monotonic(), AuditLog(cluster.audit_log)
     fleet = _Fleet(cluster, start(cluster, folder), size)
     try:
@@ -100,7 +100,8 @@ def _measure_size(
         with _step("the operator evaluates everything, and compares each target"):
             _wait_for_each(fleet, log, _compares, "a comparison")
             _wait_until_idle(fleet)
-        yield from _freeze(fleet, freezes)
+        if freezes is not None:
+            yield from _freeze(fleet, freezes)
         yield from _idle(fleet, idle_seconds)
         renewals = [r.answered for r in log.of_operator() if r.resource == "leases" and r.verb == "update"]
         lost = _term(fleet) - first_term + (not fleet.operator.alive)
