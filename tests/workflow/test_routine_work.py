@@ -17,7 +17,7 @@ from lockflight.policy.changes.routine import job_problem
 from lockflight.policy.live.facts import ref_of
 from lockflight.ports.errors import RefusedError
 from lockflight.workflow.gather import selftest
-from lockflight.workflow.live.compare import compare_targets
+from lockflight.workflow.live.compare import compare_namespace, compare_targets
 from lockflight.workflow.runtime.keys import Key
 from tests.workflow.world import PRODUCTION, FakeWorld
 
@@ -86,6 +86,8 @@ class Production:
         now = self.world.clock.now().replace(microsecond=0)
         session = BreakGlassSession("ines", "INC-1", now + timedelta(hours=hours), change=change, since=now)
         await self.change_namespace(break_glass=session)
+        for namespace in self.world.process.deps.comparisons.take_requests():
+            await compare_namespace(self.world.process.deps, namespace)
 
     def entry(self, manager, fields, **more):
         return {"manager": manager, "time": until_text(self.world.clock.now()), "fieldsV1": fields, **more}
@@ -350,6 +352,28 @@ async def test_scaling_while_the_guard_is_open_is_listed_there(production):
     (closed,) = production.facts(AuditAction.GUARD_CLOSED)
     assert closed["writes"] == [{"object": "Deployment payments-app", "what": "was scaled to 5, promoted was 1"}]
     assert production.facts(AuditAction.OPERATED) == []
+
+
+@pytest.mark.parametrize(
+    "steps", ["scale open close", "open close scale open close", "open restart scale close", "scale open restart close"]
+)
+async def test_scaling_at_an_unknown_time_is_routine_work_and_listed_with_that_doubt(production, steps):
+    for step in steps.split():
+        production.world.clock.advance(timedelta(seconds=5))
+        match step:
+            case "scale":
+                production.scale(5)
+            case "open":
+                await production.open_guard()
+            case "close":
+                await production.change_namespace(break_glass=None)
+            case "restart":
+                await production.world.restart()
+    await production.look()
+    what = "was scaled to 5, promoted was 1"
+    assert [each["what"] for each in production.facts(AuditAction.OPERATED)] == [what]
+    writes = production.facts(AuditAction.GUARD_CLOSED)[-1]["writes"]
+    assert [each["what"] for each in writes] == [f"{what}, possibly while the guard was closed"]
 
 
 async def test_work_under_an_activity_is_recorded_there_and_is_not_unauthorized(production):

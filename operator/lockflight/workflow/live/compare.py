@@ -12,7 +12,7 @@ from lockflight.api import reasons
 from lockflight.api.common import ENVIRONMENT_LABEL, STACK_LABEL, Tier, condition, merge
 from lockflight.api.environment import Environment, TargetStatus
 from lockflight.api.promotion import Promotion
-from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
 from lockflight.policy.environments.replaced import is_image
 from lockflight.policy.environments.settings import image_registries
 from lockflight.policy.live.canary_objects import is_canary
@@ -221,6 +221,8 @@ class _Comparison:
     """Why the objects of Argo CD or Flux were not compared."""
     pods: Sequence[Mapping[str, Any]] | None = None
     """None if nothing was read."""
+    session: BreakGlassSession | None = None
+    """The opening of the guard that had begun before the objects were read."""
 
 
 _Compared = dict[tuple[str, str, str], _Comparison]
@@ -300,6 +302,9 @@ async def _compare_unless_idle(
             complete.append(row)
     if is_recorded:
         environment = await record_routine_work(deps, environment, effective, live, stamps, earlier_drift)
+        deps.comparisons.sessions |= {
+            (stamp, namespace): found.session for (namespace, _, stamp), found in compared.items() if found.session
+        }
     return await refresh_tool_conditions(deps, environment, effective), complete
 
 
@@ -353,6 +358,8 @@ async def _compare_target(
     expected = await deps.comparisons.applied(
         stamp, row.namespace, lambda: read_expected(deps, environment, row, promotion)
     )
+    namespace = deps.store.namespace(row.namespace)
+    session = namespace.break_glass if namespace is not None else None
     read = await read_workloads(deps, row.namespace, [obj.manifests[0] for obj in expected])
     differences = _differences_unless_unchanged(deps, expected, read, effective, row.namespace, stamp)
     foreign = _foreign_images(deps, environment, effective, promotion, read)
@@ -361,7 +368,7 @@ async def _compare_target(
     except RefusedError as error:
         unpinned, unread = (), str(error)
     return _Comparison(
-        (*differences, *foreign, *unpinned, *break_glass_writes(read.objects)), read.objects, unread, read.pods
+        (*differences, *foreign, *unpinned, *break_glass_writes(read.objects)), read.objects, unread, read.pods, session
     )
 
 

@@ -13,6 +13,7 @@ from lockflight.api.environment_rules import DriftStatus
 from lockflight.api.routine import MAX_SCALED, MAX_WRITES, ScaledWorkload, Write
 from lockflight.policy.access.ladder import has_on_call
 from lockflight.policy.audit.chain import AuditEntry
+from lockflight.policy.changes.openings import is_opening_of
 from lockflight.policy.changes.routine import (
     Operation,
     cron_job_of,
@@ -66,7 +67,7 @@ async def record_routine_work(
         for row, operation in scalings((obj.manifests[0] for obj in expected), live[place], writers, target):
             scaled.append(row)
             is_new = row not in before and not was_drift(row, earlier_drift)
-            if is_new and not await _list_if_open(deps, environment, target.namespace, operation):
+            if is_new and not await _list_if_open(deps, environment, target.namespace, stamps[place], operation):
                 operations.append(operation)
         for operation in operations:
             await _record(deps, environment, target.namespace, operation)
@@ -74,13 +75,21 @@ async def record_routine_work(
     return await write_status(deps, environment, status, guarded=True)
 
 
-async def _list_if_open(deps: Deps, environment: Environment, namespace: str, scaling: Operation) -> bool:
-    """While the guard is open, others can scale too, so list it with the opening. Returns whether it was open."""
+async def _list_if_open(deps: Deps, environment: Environment, namespace: str, stamp: str, scaling: Operation) -> bool:
+    """While the guard is open, others can scale too, so list it with the opening. Returns whether it is of that time.
+
+    Kubernetes does not note when a workload is scaled. So that is only known if it was read before in the same opening.
+    """
+    certain = Write(object=str(scaling.ref), what=scaling.what)
+    doubtful = certain.with_fields(what=f"{scaling.what}, possibly while the guard was closed")
     for change, opening in openings_in(deps, environment.metadata.namespace, namespace):
         if opening.closed_at is None:
-            writes = dict.fromkeys((*opening.writes, Write(object=str(scaling.ref), what=scaling.what)))
+            was_read_before = is_opening_of(opening, deps.comparisons.sessions.get((stamp, namespace)))
+            # Another comparison may have found it at the same time.
+            is_certain = was_read_before and doubtful not in opening.writes
+            writes = dict.fromkeys((*opening.writes, certain if is_certain else doubtful))
             await write_opening(deps, change, opening.with_fields(writes=tuple(writes)[:MAX_WRITES]))
-            return True
+            return is_certain
     return False
 
 

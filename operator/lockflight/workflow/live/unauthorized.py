@@ -230,6 +230,8 @@ async def _record_session(
         change = change or await _record_break_glass(deps, environment, namespace.name, session)
         if change is not None:
             change = await note_opening(deps, environment, change, namespace.name, session)
+            # Only this tells later scaling from earlier scaling.
+            deps.comparisons.request(namespace)
     return change if change is not None and change.spec.activity is not None else None
 
 

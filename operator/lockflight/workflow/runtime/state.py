@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 from lockflight.api.promotion import Promotion
 from lockflight.memory import MIB
 from lockflight.memory.caches import PackedCache, SizedCache, size_of
-from lockflight.policy.access.guard import TargetNamespace
+from lockflight.policy.access.guard import BreakGlassSession, TargetNamespace
 from lockflight.policy.access.rbac import Holding
 from lockflight.policy.access.selftest import AdmissionStatus
 from lockflight.policy.analysis.servers import MetricsServer
@@ -185,6 +185,8 @@ class Comparisons:
         """By the keys of ``applied``: the objects whose health is checked."""
         self.idle: dict[tuple[str, str], tuple[object, Callable[[], Awaitable[bool]]]] = {}
         """By the keys of ``applied``: inputs of the last check that found nothing, and its ``are_current``."""
+        self.sessions: dict[tuple[str, str], BreakGlassSession] = {}
+        """By the keys of ``applied``: the last opening of the guard during which its replicas were read."""
         self._urgent: dict[str, TargetNamespace] = {}
         self.requested = asyncio.Event()
 
@@ -211,6 +213,7 @@ class Comparisons:
         self.matches = {key: inputs for key, inputs in self.matches.items() if key in kept}
         self.workloads = {key: workloads for key, workloads in self.workloads.items() if key in kept}
         self.idle = {key: known for key, known in self.idle.items() if key in kept}
+        self.sessions = {key: session for key, session in self.sessions.items() if key in kept}
 
     def request(self, namespace: TargetNamespace) -> None:
         """Ask for a comparison out of turn."""
