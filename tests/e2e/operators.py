@@ -66,12 +66,14 @@ class Operator:
     def start(self) -> OperatorProcess:
         """Start the operator, and wait until it is ready."""
         self._refuse_when_shared()
+        # Agents find it by its port, which a pod would keep, too.
+        port = self.process.port if self.process is not None and not self.process.alive else None
         if self.clock is None:
-            self.process = start(self.cluster, self.folder)
+            self.process = start(self.cluster, self.folder, port=port)
         else:
             environment = {FILE: str(self.clock.file), "PYTHONPATH": str(ROOT)}
             command = ["python", "-m", "tests.e2e.clocked"]
-            self.process = start(self.cluster, self.folder, extra_env=environment, command=command)
+            self.process = start(self.cluster, self.folder, extra_env=environment, command=command, port=port)
         self.process.wait_ready(180)
         return self.process
 

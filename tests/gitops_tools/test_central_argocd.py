@@ -87,7 +87,8 @@ def test_a_destination_that_is_away_or_leads_astray_changes_nothing(central: Cen
     stack = Stack(central.hub, "astray", tmp_path)
     central.register("eu")
     central.register("us")
-    central.install(stack, _integration(target={"clusters": ["eu", "us"]}, deployer=central.deployer, timeout="30s"))
+    # Argo CD retries a broken connection for ten seconds for each of the four objects before it reports anything.
+    central.install(stack, _integration(target={"clusters": ["eu", "us"]}, deployer=central.deployer, timeout="75s"))
     _deploy(stack, "1.0.0")
     pin_for_us = ("--as=lockflight:pin:astray-integration.us", "annotate", "--overwrite")
     other = ("-n", "argocd", "application", "astray-app-integration.eu", "lockflight.dev/pin=mine")

@@ -163,7 +163,8 @@ def prepared(cluster: ClusterLike) -> None:
         check=True,
         capture_output=True,
     ).stdout
-    rights = parsed(rendered)
+    # That role would send the commands of all other tests in this cluster to this root namespace.
+    rights = [each for each in parsed(rendered) if each["metadata"]["name"] != "lockflight-operator-namespace"]
     for document in rights:
         document["metadata"]["name"] += "-runtime"
         if "roleRef" in document:
