@@ -8,13 +8,16 @@ import pytest
 from lockflight.api import reasons
 from lockflight.api.environment import TargetStatus
 from lockflight.api.routes import Replacement, RouteStatus
+from lockflight.policy.approvals.decisions import change_approvals_for_target
 from lockflight.policy.approvals.train_window import TrainWindow, common_window, train_window_of_target
 from lockflight.policy.calendar.boarding import assign_train, board_late
 from lockflight.policy.calendar.trains import trains
 from lockflight.policy.changes.replacement import current_train, obstacle_to_replacing, with_place
 from tests.unit.policy.builders import (
     BEFORE,
+    EVERYBODY,
     NOW,
+    approval,
     calendar,
     change,
     digest,
@@ -33,6 +36,7 @@ from tests.unit.policy.tables.cases import (
     ago,
     by_name,
     judge,
+    needs,
     with_metadata,
     with_status,
 )
@@ -166,10 +170,19 @@ AFTER_CUT_OFF = {"release": built(at=FIRST.cut_off), "now": FIRST.cut_off}
         ),
         (raised(TOO_LATE, **LATE), {"calendar": WITH_LEAD_TIME}, FIRST, FIRST.production, EARLY - SKEW),
         (raised(replaces={"release": "x", "train": NEXT.name}), {}, FIRST, FIRST.production, EARLY - SKEW),
+        (raised(replaces={"release": "x", "train": "1999.01"}), {}, FIRST, FIRST.production, EARLY - SKEW),
     ],
 )
 def test_the_window_is_that_of_the_first_train_that_the_change_can_take(made, given, train, start, boarded_at):
     assert window(made, **given) == TrainWindow(train.name, start, train.until, "Europe/Berlin", None, boarded_at)
+
+
+@pytest.mark.parametrize(("now", "until"), [(NOW, FIRST.until), (AFTER, None), (None, NOW + hours(167))])
+def test_an_approval_for_a_target_ends_with_its_train_if_the_time_is_given(now, until):
+    s = world(environment=target(), release=built(), calendar=CALENDAR)
+    approved = raised(approvals=(approval("alice@example"),))
+    ballot = change_approvals_for_target(s, approved, needs(cab=1), approved.status.plan_digest, now=now)
+    assert ballot.count(EVERYBODY, now or NOW).until == until
 
 
 def test_a_change_that_went_with_its_train_gets_no_time_from_the_next():
@@ -370,3 +383,10 @@ def test_boarding_returns_to_a_missed_train_that_was_moved_until_that_has_left(r
     missed = on_board(built(), assign_train(built(), CALENDAR, AFTER).row)
     row = assign_train(missed, rules, now).row
     assert (row.name, row.missed_at) == (train.name, None if train is FIRST else FIRST.until)
+
+
+def test_a_replacement_keeps_its_earlier_train_although_the_next_is_already_in_uat():
+    times = {"cutOff": "2026-11-30T09:00:00", "candidate": "2026-11-30T12:00:00", "production": "2026-12-29T09:00:00"}
+    overlapping = calendar(movedTrains=[{"name": NEXT.name, "reason": "a long test", **times}])
+    found = window(raised(replaces={"release": "x", "train": NEXT.name}), calendar=overlapping)
+    assert (found.name, found.start) == (FIRST.name, FIRST.production)
