@@ -157,6 +157,9 @@ def _wait_beyond_the_first_token(job: Job, system: str) -> subprocess.Popen[str]
     job.services.lasts = 30
     job.variables = job.services.variables(system)
     waiting = job.start(*command)
+    promotions = ("get", "promotions", "-n", job.stack.name, "-o", "name")
+    eventually(lambda: waiting.poll() is not None or job.stack.cluster.kubectl(*promotions), "a promotion")
+    assert job.stack.cluster.kubectl(*promotions), waiting.communicate(timeout=MAX_WAIT)[0]
     job.stack.wait_for_phase(f"{job.stack.name}-1.0.0-integration", "AwaitingSignOff")
     expiry = time.time() + job.services.lasts
     eventually(lambda: time.time() > expiry + 1 or waiting.poll() is not None, "the token to expire")

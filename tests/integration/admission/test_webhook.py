@@ -3,6 +3,7 @@
 import base64
 import json
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from copy import deepcopy
 from dataclasses import replace
 from functools import partial
@@ -11,7 +12,7 @@ from typing import Any
 import pytest
 
 from lockflight.devcluster.external import ClusterLike
-from lockflight.devcluster.operator import OperatorProcess
+from lockflight.devcluster.state import free_port
 from tests.scans import SCAN_REPORT
 from tests.waiting import eventually
 
@@ -228,7 +229,6 @@ class Comparison:
             about_authors(world) | about_entries(world) | about_namespaces(world) | about_routine_work(world)
         )
         self.by_policies = outcomes(self.requests)
-        self.webhook: OperatorProcess
 
 
 @pytest.fixture(scope="module")
@@ -240,7 +240,7 @@ def compared(cluster: ClusterLike, world: World) -> Iterator[Comparison]:
         for _ in attempts("nothing stamps any more"):
             if comparison.requests["create plain changerequests"]() == ("refused", 4):
                 break
-        with running_webhook(cluster) as comparison.webhook:
+        with running_webhook(cluster):
             for _ in attempts("the webhook stamps"):
                 if comparison.requests["create plain changerequests"]() != ("refused", 4):
                     break
@@ -309,29 +309,41 @@ def test_the_webhook_can_only_publish_its_certificate(as_webhook: Caller, world:
         world.send("operator", "PUT", f"{CONFIGURATION}?dryRun=All", stored)
 
 
+@contextmanager
+def failing_calls(compared: Comparison, world: World) -> Iterator[None]:
+    """Every call of the webhook fails its request."""
+    working = world.send("admin", "GET", CONFIGURATION)["webhooks"]
+    failing = deepcopy(working)
+    for hook in failing:
+        hook["failurePolicy"] = "Fail"
+        hook["clientConfig"]["url"] = f"https://127.0.0.1:{free_port()}/"
+    needs_stamp = compared.requests["create plain changerequests"]
+    world.send("admin", "PATCH", CONFIGURATION, {"webhooks": failing}, MERGE_PATCH)
+    try:
+        eventually(lambda: needs_stamp() == ("refused", 5), "calls of the webhook to fail")
+        yield
+    finally:
+        world.send("admin", "PATCH", CONFIGURATION, {"webhooks": working}, MERGE_PATCH)
+        eventually(lambda: isinstance(needs_stamp(), dict), "the webhook to stamp again")
+
+
 def test_complete_and_unrelated_requests_never_reach_the_webhook(compared: Comparison, world: World) -> None:
-    """So a compromised webhook cannot change them. Here, every call fails the request."""
+    """So a compromised webhook cannot change them."""
     change, release = world.planned(), world.manifest("releases")
     release["metadata"]["annotations"] = {CREATOR: "jo", GROUPS: "developers\nsystem:authenticated"}
     stamps = {"by": "alice", "groups": ["cab", "system:authenticated"], "generation": 1}
     complete = append("approvals", entry(decision="Rejected", planDigest=digest("the plan"), **stamps))
-    count = len(world.send("admin", "GET", CONFIGURATION)["webhooks"])
-    compared.webhook.stop()
-    strict = [{"op": "add", "path": f"/webhooks/{i}/failurePolicy", "value": "Fail"} for i in range(count)]
-    world.send("admin", "PATCH", CONFIGURATION, strict, JSON_PATCH)
-    for _ in attempts("calls of the webhook fail"):
-        if compared.requests["create plain changerequests"]() == ("refused", 5):
-            break
     send = partial(dry_run, world)
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "unrelated"}}
-    unseen = [
-        send("alice", "PATCH", change.status, complete, JSON_PATCH),
-        send("jo", "POST", f"{API}/namespaces/{STACK}/releases", release),
-        send("joan", "PATCH", change.path, annotated({EDITORS: "joan"}, spec={"title": "b"})),
-        send("operator", "PATCH", change.status, {"status": {"phase": "Review"}}),
-        send("admin", "POST", "/api/v1/namespaces", namespace),
-        send("admin", "PATCH", "/api/v1/namespaces/default", annotated({"a": "b"})),
-        send("admin", "PATCH", NAMESPACE, annotated({"a": "b"})),
-        *(compared.requests[name]() for name in ("deploy", "write a lease", "write where unguarded")),
-    ]
+    with failing_calls(compared, world):
+        unseen = [
+            send("alice", "PATCH", change.status, complete, JSON_PATCH),
+            send("jo", "POST", f"{API}/namespaces/{STACK}/releases", release),
+            send("joan", "PATCH", change.path, annotated({EDITORS: "joan"}, spec={"title": "b"})),
+            send("operator", "PATCH", change.status, {"status": {"phase": "Review"}}),
+            send("admin", "POST", "/api/v1/namespaces", namespace),
+            send("admin", "PATCH", "/api/v1/namespaces/default", annotated({"a": "b"})),
+            send("admin", "PATCH", NAMESPACE, annotated({"a": "b"})),
+            *(compared.requests[name]() for name in ("deploy", "write a lease", "write where unguarded")),
+        ]
     assert [outcome for outcome in unseen if not isinstance(outcome, dict)] == []
