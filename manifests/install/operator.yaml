@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   podSelector:
     matchLabels:
@@ -40,7 +40,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -67,7 +67,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -82,7 +82,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -97,7 +97,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-access-view: 'true'
     lockflight.dev/aggregate-to-access-operate: 'true'
 rules:
@@ -117,7 +117,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-access-operate: 'true'
     lockflight.dev/aggregate-to-access-edit: 'true'
 rules:
@@ -155,7 +155,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -185,7 +185,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -308,7 +308,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -321,7 +321,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -334,7 +334,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -347,7 +347,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -360,7 +360,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -373,7 +373,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -386,7 +386,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -399,7 +399,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -412,7 +412,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -425,7 +425,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -438,7 +438,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -451,7 +451,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -464,7 +464,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -477,7 +477,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 aggregationRule:
   clusterRoleSelectors:
   - matchLabels:
@@ -490,7 +490,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-viewer: 'true'
     lockflight.dev/aggregate-to-release-manager: 'true'
     lockflight.dev/aggregate-to-approver: 'true'
@@ -541,7 +541,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-release-manager: 'true'
 rules:
 - apiGroups:
@@ -584,7 +584,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -627,7 +627,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-approver: 'true'
     lockflight.dev/aggregate-to-cab: 'true'
     lockflight.dev/aggregate-to-emergency-cab: 'true'
@@ -650,7 +650,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-cab: 'true'
 rules:
 - apiGroups:
@@ -670,7 +670,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-emergency-cab: 'true'
 rules:
 - apiGroups:
@@ -690,7 +690,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-signer: 'true'
 rules:
 - apiGroups:
@@ -709,7 +709,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-attester: 'true'
     lockflight.dev/aggregate-to-waiver: 'true'
 rules:
@@ -730,7 +730,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-deputy: 'true'
 rules:
 - apiGroups:
@@ -749,7 +749,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-relay: 'true'
 rules:
 - apiGroups:
@@ -769,7 +769,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-governor: 'true'
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
@@ -795,7 +795,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
 - apiGroups:
@@ -827,7 +827,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-platform-admin: 'true'
 rules:
 - apiGroups:
@@ -855,7 +855,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-incident-manager: 'true'
 rules:
 - apiGroups:
@@ -880,7 +880,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     lockflight.dev/aggregate-to-auditor: 'true'
 rules:
 - apiGroups:
@@ -935,7 +935,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -953,7 +953,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -972,7 +972,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -998,7 +998,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -1017,7 +1017,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 rules:
 - apiGroups:
   - lockflight.dev
@@ -1040,7 +1040,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1058,7 +1058,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1076,7 +1076,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1094,7 +1094,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   selector:
     app.kubernetes.io/name: lockflight
@@ -1113,7 +1113,7 @@ metadata:
   labels:
     app.kubernetes.io/name: lockflight
     app.kubernetes.io/instance: lockflight
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   replicas: 1
   strategy:
