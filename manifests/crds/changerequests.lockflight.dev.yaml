@@ -2126,8 +2126,9 @@ spec:
                         - Ticket
                         - Metrics
                         - Provenance
+                        - PauseBetweenClusters
                         type: string
-                      maxItems: 10
+                      maxItems: 11
                       type: array
                       x-kubernetes-list-type: set
                     by:

@@ -93,6 +93,10 @@ spec:
               cab:
                 description: Meetings of the change board, and minimum lead times for changes.
                 properties:
+                  exemptRollbacks:
+                    description: 'true: a rollback to the verified release before the running one needs no lead time.
+                      Approvals, freezes, and change windows still apply.'
+                    type: boolean
                   meetings:
                     description: A recurring meeting of the change board.
                     items:

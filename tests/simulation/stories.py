@@ -37,6 +37,12 @@ def _with_signatures(rules: Rules, seed: int) -> Rules:
     return replace(rules, signatures=True, bypass=(*rules.bypass, *["Provenance"] * (draw() < 0.5)))
 
 
+def _with_skipped_pause(rules: Rules, seed: int) -> Rules:
+    """Drawn separately, so that it changes no steps."""
+    may_skip = rules.clusters and random.Random(f"pause {seed}").random() < 0.5  # noqa: S311
+    return replace(rules, bypass=(*rules.bypass, "PauseBetweenClusters")) if may_skip else rules
+
+
 def _with_reviews(rules: Rules, seed: int) -> Rules:
     """Drawn separately, so that it changes no steps."""
     return replace(rules, reviews=True) if random.Random(f"reviews {seed}").random() < 0.1 else rules  # noqa: S311
@@ -46,7 +52,10 @@ class Author:
     def __init__(self, seed: int, theme: Callable[["Author"], None] | None = None, rules: Rules | None = None) -> None:
         self.random = random.Random(seed)  # noqa: S311 - it has to be repeatable
         self.theme, needs = (theme, {}) if theme else THEMES[seed % len(THEMES)]
-        rules = rules or _with_reviews(_with_signatures(replace(self._rules(), **needs), seed), seed)
+        if rules is None:
+            rules = replace(self._rules(), **needs)
+            for draw in (_with_signatures, _with_reviews, _with_skipped_pause):
+                rules = draw(rules, seed)
         self.rules = self.first_rules = rules
         self.components = self.pick(("app",), ("app", "web"))
         self.ending = self.pick("", "", "release", "rollback")

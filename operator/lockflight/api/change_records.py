@@ -117,6 +117,7 @@ class Bypass(StrEnum):
     TICKET = "Ticket"
     METRICS = "Metrics"
     PROVENANCE = "Provenance"
+    PAUSE_BETWEEN_CLUSTERS = "PauseBetweenClusters"
 
 
 class Review(Schema):

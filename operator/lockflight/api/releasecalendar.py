@@ -259,6 +259,11 @@ class Cab(Schema):
             "Normal: 3bd.",
         ),
     ] = Field(default_factory=dict)
+    exempt_rollbacks: bool | None = Field(
+        None,
+        description="true: a rollback to the verified release before the running one needs no lead time. Approvals, "
+        "freezes, and change windows still apply.",
+    )
 
 
 class OnHolidays(StrEnum):

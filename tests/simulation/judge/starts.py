@@ -33,6 +33,7 @@ NOT_INDEPENDENT = ("jo", "dev", "system:serviceaccount:payments:ci", "stella")
 EMERGENCY_APPROVER = "erin"
 OUTSIDER = "pat"
 """Has no role, but can get asked in a ticket."""
+_PAUSE = "PauseBetweenClusters"
 _SECOND = timedelta(seconds=1)
 """The operator stores whole seconds."""
 _GATE_OF_FLAW = {"branch": "Source", "data": "DataPolicy", "requires": "Requires", "image": "Artifacts"}
@@ -62,6 +63,9 @@ def started(
         model.reached.add((4, "a rollback under the same change"))
     elif change is not None:
         skipped = [gate for gate, _ in _unmet(model, promotion, place, now) if _may_skip(model, promotion, gate)]
+        before = [each for where, each in promotion.starts.items() if where != place and each.verified]
+        if before and promotion.action == "Deploy" and _is_pausing(before, now) and _may_skip(model, promotion, _PAUSE):
+            skipped.append(_PAUSE)
         model.debts += [(change, gate) for gate in skipped]
     if shown_as_removed is not None and _deletes_claim(model, promotion, place):
         message = f"{promotion.name} deletes the claim in {place}, which its approvers did not read"
@@ -440,6 +444,10 @@ def _false_rollback_plan(model: Model, promotion: Promotion, change: Change, pla
             yield Objection(11, "a plan without a way back", f"uninstalling would not restore {place}")
 
 
+def _is_pausing(starts: list[Start], now: datetime) -> bool:
+    return all(now + _SECOND < start.verified + PAUSE for start in starts)
+
+
 def _earlier_clusters(
     model: Model, promotion: Promotion, change: Change, place: Place, now: datetime
 ) -> Iterator[Objection]:
@@ -452,10 +460,10 @@ def _earlier_clusters(
         ]
         if not starts or promotion.version not in model.targets[earlier].runs.values():
             yield Objection(6, "order of clusters", f"{earlier} does not run it, verified")
-        elif change.type == "Emergency":
-            continue
-        elif all(now + _SECOND < start.verified + PAUSE for start in starts):
+        elif _is_pausing(starts, now) and not _may_skip(model, promotion, _PAUSE):
             kind = "pause" if earlier in promotion.starts else "pause after a retry"
             yield Objection(6, kind, f"the pause after {earlier} is not over")
+        elif change.type == "Emergency":
+            continue
         elif model.rules.watch and starts[-1].rules.watch and not any(is_healthy(each.watched) for each in starts):
             yield Objection(6, "watch", f"{earlier} was not seen to be healthy: {starts[-1].watched or 'no values'}")

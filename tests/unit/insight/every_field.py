@@ -160,6 +160,7 @@ ReleaseCalendar:
   cab:
     meetings: [{name: weekly, rrule: FREQ=WEEKLY;INTERVAL=2;BYDAY=TH, at: "14:00", submitBy: -2bd 12:00}]
     minLeadTime: {Normal: 3bd}
+    exemptRollbacks: true
   changeWindows: [{name: day, types: [Standard], rrule: FREQ=DAILY;BYHOUR=8, duration: 6h, onHolidays: Closed}]
   criticalDates:
   - name: year-end

@@ -35,7 +35,8 @@ def test_whatever_an_environment_may_let_emergencies_skip_belongs_to_a_gate():
 
 
 def test_gates_that_are_owed_under_one_name_are_settled_alike():
-    assert all(skip.settled_by is SKIPS[skip.owed_as].settled_by for skip in SKIPS.values())
+    settlements = {skip.owed_as: skip.settled_by for skip in SKIPS.values()}
+    assert all(skip.settled_by is settlements[skip.owed_as] for skip in SKIPS.values())
 
 
 @pytest.mark.parametrize(
@@ -49,7 +50,7 @@ def test_gates_that_are_owed_under_one_name_are_settled_alike():
         (refusals.OF_CHANGE, "ChangeControl ChangeWindow Ticket"),
         (tuple(SKIPPABLE), "Soak Cadence ChangeWindow Provenance Evidence ReviewDebt Ticket"),
         (tuple(sorted(TIMED)), "Cadence ChangeWindow Freeze Order Soak"),
-        (tuple(sorted(SETTLED_BY_REVIEW)), "Cadence ChangeWindow"),
+        (tuple(sorted(SETTLED_BY_REVIEW)), "Cadence ChangeWindow PauseBetweenClusters"),
     ],
 )
 def test_a_released_constant_keeps_its_gates_and_their_order(constant, gates):

@@ -76,6 +76,9 @@ def _board(cab: api.Cab) -> Sentences:
         times = f"{recurrence(meeting.rrule)} at {meeting.at}"
         yield "Board meetings", f"The meeting {quoted(meeting.name)} is {times}. Its agenda closes {deadline}."
     yield from (("Lead time", _lead_time(kind, length)) for kind, length in cab.min_lead_time.items())
+    if cab.exempt_rollbacks is not None:
+        needs = "no lead time" if cab.exempt_rollbacks else "the lead time of its change"
+        yield "Lead time", f"An approved rollback to the verified release before the running one needs {needs}."
 
 
 def _lead_time(kind: str, length: str) -> str:

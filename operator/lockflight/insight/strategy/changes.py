@@ -35,6 +35,7 @@ SKIPPED: Final = {
     Bypass.TICKET: "the ticket",
     Bypass.METRICS: "metrics that have no value",
     Bypass.PROVENANCE: "signatures that are missing",
+    Bypass.PAUSE_BETWEEN_CLUSTERS: "the pause between clusters",
 }
 """What an emergency skips with each gate."""
 _ROUTES: Final = {

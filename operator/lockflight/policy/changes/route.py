@@ -128,6 +128,8 @@ def route_of(s: Snapshot, now: datetime, *, for_gates: bool = True) -> Route:
     # One that only holds for tests before its approval must not hide one that is approved.
     permitted = min(routes, key=lambda each: each.request is not None, default=None)
     route = permitted or _without_change(s, s.release, [each for each in answers if isinstance(each, RouteRequest)])
+    if returns_without_lead_time(s):
+        route = replace(route, needs_lead_time=False)
     # An emergency owes what it skips, and having been deployed must not settle that.
     is_under_emergency = s.change is not None and is_emergency(s.change)
     if s.enables(RouteKind.VALUES) and not is_under_emergency and _runs_here(s, s.release):
@@ -165,9 +167,20 @@ def asks_to_skip_lead_time(change: ChangeRequest, effective: EffectiveEnvironmen
     return change.spec.replaces is not None and is_enabled
 
 
+def returns_without_lead_time(s: Snapshot) -> bool:
+    """Return whether it goes back to the verified release before the running one, and the calendar exempts that."""
+    cab = s.calendar.spec.cab if s.calendar is not None else None
+    if cab is None or not cab.exempt_rollbacks or s.release is None or not goes_back(s, s.release):
+        return False
+    history = TargetHistory.of(s)
+    running = max(map(version_order, history.last_versions()))
+    earlier = (each for each in history.verified_releases() if version_order(each.spec.version) < running)
+    return next((each.status.digest for each in earlier), "") == s.release.status.digest
+
+
 def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteRequest]) -> Route:
     """The route if no change permits a special one."""
-    if s.enables(RouteKind.ROLLBACK) and _goes_back(s, release):
+    if s.enables(RouteKind.ROLLBACK) and goes_back(s, release):
         return Route(kind=RouteKind.ROLLBACK, authority="it returns to an earlier version", needs_train=False)
     if not refused and release.spec.type is ReleaseType.HOTFIX:
         problem = f"no open change confirms that {release.metadata.name} is a hotfix"
@@ -177,8 +190,11 @@ def _without_change(s: Snapshot, release: Release, refused: Sequence[RouteReques
     return Route(request=next(iter(refused), None))
 
 
-def _goes_back(s: Snapshot, release: Release) -> bool:
-    """A change does not say that it is for a rollback, but gate Version lets nothing else go to a lower version."""
+def goes_back(s: Snapshot, release: Release) -> bool:
+    """Return whether the promotion, or the one that a change is for, returns to an earlier release.
+
+    A change does not say that it is for a rollback, but gate Version lets nothing else go to a lower version.
+    """
     is_rollback = s.promotion.spec.action is Action.ROLLBACK
     if not is_rollback and not (_is_production(s) and has_reached_production(s, release)):
         return False

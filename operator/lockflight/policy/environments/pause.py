@@ -7,20 +7,32 @@ from datetime import datetime, timedelta
 
 from lockflight.api.address import cluster_of
 from lockflight.api.analysis import AnalysisState, WatchStatus
+from lockflight.api.change_records import Bypass
 from lockflight.api.promotion import Action, Promotion
 from lockflight.policy.analysis.watch import is_watching, watch_time
 from lockflight.policy.environments.queue import canary_duration, measuring_duration
-from lockflight.policy.environments.urgency import waives_metrics
+from lockflight.policy.environments.urgency import terms_of_promotion, waives_metrics
 from lockflight.policy.environments.waves import is_between_clusters, pause_between_clusters, pause_ends_at
 from lockflight.policy.snapshot import Snapshot
 from lockflight.policy.terms.progress import execution_order
+
+
+def may_skip_pause(s: Snapshot) -> bool:
+    """Whether the promotion is an emergency that may do without the pause. It never skips the watch period."""
+    terms = terms_of_promotion(s)
+    return terms is not None and Bypass.PAUSE_BETWEEN_CLUSTERS in terms.bypass
+
+
+def pause_of(s: Snapshot) -> timedelta:
+    """How long this deployment pauses after each cluster but the last."""
+    return timedelta() if may_skip_pause(s) else pause_between_clusters(s.environment)
 
 
 def time_between_clusters(s: Snapshot) -> timedelta:
     """How long a deployment waits after each cluster but the last: for the pause, and at least for the watch period."""
     watch = s.effective.spec.watch if s.effective is not None else None
     watching = watch_time(watch, is_urgent=waives_metrics(s)) + s.metrics_delay if watch else timedelta()
-    return max(pause_between_clusters(s.environment), watching)
+    return max(pause_of(s), watching)
 
 
 def time_until_last_cluster(s: Snapshot) -> timedelta:
@@ -34,7 +46,7 @@ def time_until_last_cluster(s: Snapshot) -> timedelta:
 def next_cluster_starts_at(s: Snapshot) -> datetime | None:
     """When the pause ends, whichever promotion deployed to the clusters before; None if there is none."""
     if s.promotion.status.execution is not None:
-        return pause_ends_at(s.promotion)
+        return _end_of_own_pause(s)
     done = _deployed_by_others(s)
     if not done or s.environment is None or s.release is None:
         return None
@@ -47,6 +59,14 @@ def next_cluster_starts_at(s: Snapshot) -> datetime | None:
     ]
     last = max(filter(None, times), default=None)
     return last + pause_between_clusters(s.environment) if last is not None else None
+
+
+def _end_of_own_pause(s: Snapshot) -> datetime | None:
+    """The status of an emergency leaves out a pause that it may skip, but it owes that pause."""
+    planned, pause = pause_ends_at(s.promotion), pause_between_clusters(s.environment)
+    if planned is None or terms_of_promotion(s) is None or s.promotion.spec.action is not Action.DEPLOY:
+        return planned
+    return max([planned, *(wave.verified_at + pause for wave in s.promotion.status.waves if wave.verified_at)])
 
 
 def watch_before_next_cluster(s: Snapshot) -> WatchStatus | None:

@@ -458,6 +458,8 @@ def turn_to_next_cluster(
     action: Action,
     now: datetime,
     watch: WatchStatus | None = None,
+    *,
+    skips_pause: bool = False,
 ) -> PromotionStatus:
     """The status while the promotion waits for the next cluster. A rollback and a removal do not pause.
 
@@ -466,7 +468,8 @@ def turn_to_next_cluster(
     following = next_wave(status)
     if following is None or status.plan is None:
         return status
-    starts_at = now + (pause_between_clusters(environment) if action is Action.DEPLOY else timedelta())
+    pauses = action is Action.DEPLOY and not skips_pause
+    starts_at = now + (pause_between_clusters(environment) if pauses else timedelta())
     starts_at = max(starts_at, watch.until) if watch is not None else starts_at
     return status.with_fields(
         watch=watch,

@@ -1,6 +1,7 @@
 """Gate Concurrency: nothing else is being deployed to the target, and no other promotion goes first."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 from datetime import datetime
 
 from lockflight.api import reasons
@@ -13,7 +14,7 @@ from lockflight.policy.changes.emergency import is_emergency
 from lockflight.policy.changes.route import Route, route_of
 from lockflight.policy.changes.route_advice import how_to_permit
 from lockflight.policy.changes.two_lines import protected_test
-from lockflight.policy.environments.pause import next_cluster_starts_at, watch_before_next_cluster
+from lockflight.policy.environments.pause import may_skip_pause, next_cluster_starts_at, watch_before_next_cluster
 from lockflight.policy.environments.queue import promotion_ahead
 from lockflight.policy.environments.replaced import is_undone
 from lockflight.policy.environments.revisions import helm_lock_message, newest_revision
@@ -66,17 +67,21 @@ def evaluate(inputs: GateInput, now: datetime) -> Verdict:
             f"promotion {later.metadata.name} has changed {inputs.effective.name} since this one began there, so "
             f"this one does not continue in {inputs.environment.cluster}",
         )
-    waits = _pause(inputs, now) or _queued(s, now)
-    if waits is not None:
-        return waits
+    if may_skip_pause(s):
+        # The emergency skips the verdict on the pause, so that one must not hide any other.
+        waits = _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now) or _pause(inputs, now)
+    else:
+        waits = _pause(inputs, now) or _watch_of_cluster(inputs, now) or _queued(s, now) or _locked(s, now)
+    return waits or passed("nothing else is being deployed here")
+
+
+def _locked(s: Snapshot, now: datetime) -> Verdict | None:
+    """Return a verdict while somebody else runs Helm."""
     lock = _foreign_lock(s)
-    if lock is not None:
-        return waiting(
-            reasons.HELM_LOCKED,
-            helm_lock_message(lock, s.namespace.name if s.namespace else "its namespace"),
-            now + RECHECK_INTERVAL,
-        )
-    return passed("nothing else is being deployed here")
+    if lock is None:
+        return None
+    message = helm_lock_message(lock, s.namespace.name if s.namespace else "its namespace")
+    return waiting(reasons.HELM_LOCKED, message, now + RECHECK_INTERVAL)
 
 
 def _queued(s: Snapshot, now: datetime) -> Verdict | None:
@@ -116,16 +121,35 @@ def _pause(inputs: GateInput, now: datetime) -> Verdict | None:
     """Return a verdict while the pause after the cluster before lasts, or its watch period."""
     s, watch = inputs.snapshot, watch_before_next_cluster(inputs.snapshot)
     until = max(filter(None, (next_cluster_starts_at(s), watch.until if watch else None)), default=None)
-    done = ", ".join(clusters_with_release(s.waves or s.promotion.status.waves))
-    follows = f"{done} is done, and {inputs.environment.cluster} follows"
-    advice = f"wait, or lockflight -n {s.stack} abort {s.promotion.metadata.name}"
-    if until is not None and until > now:
-        if_healthy = ", if it stays healthy" if watch is not None else ""
-        message = f"{follows} after a pause until {format_utc(until)}{if_healthy}: {advice}"
-        return waiting(reasons.PAUSE_BETWEEN_CLUSTERS, message, until)
-    if watch is not None and is_watching(watch) and not s.assumes_healthy_soak:
-        return waiting(reasons.MEASURING, f"{follows} when the last measurements there are known: {advice}")
-    return None
+    if until is None or until <= now:
+        return None
+    message = f"{_what_follows(inputs)} after a pause until {format_utc(until)}"
+    if not may_skip_pause(s):
+        message += f"{', if it stays healthy' if watch is not None else ''}: {_wait_or_abort(s)}"
+    return waiting(reasons.PAUSE_BETWEEN_CLUSTERS, message, until)
+
+
+def _watch_of_cluster(inputs: GateInput, now: datetime) -> Verdict | None:
+    """Return a verdict while the cluster before is being watched."""
+    s, watch = inputs.snapshot, watch_before_next_cluster(inputs.snapshot)
+    if watch is None or not is_watching(watch):
+        return None
+    if watch.until > now:
+        message = f"{_what_follows(inputs)} at {format_utc(watch.until)}, if it stays healthy: {_wait_or_abort(s)}"
+        return replace(waiting(reasons.MEASURING, message, watch.until), opens_at=watch.until)
+    if s.assumes_healthy_soak:
+        return None
+    message = f"{_what_follows(inputs)} when the last measurements there are known: {_wait_or_abort(s)}"
+    return waiting(reasons.MEASURING, message)
+
+
+def _what_follows(inputs: GateInput) -> str:
+    done = clusters_with_release(inputs.snapshot.waves or inputs.snapshot.promotion.status.waves)
+    return f"{', '.join(done)} is done, and {inputs.environment.cluster} follows"
+
+
+def _wait_or_abort(s: Snapshot) -> str:
+    return f"wait, or lockflight -n {s.stack} abort {s.promotion.metadata.name}"
 
 
 def _overtakes(s: Snapshot, route: Route) -> bool:

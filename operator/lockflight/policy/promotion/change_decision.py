@@ -25,6 +25,7 @@ from lockflight.policy.changes.change import (
 )
 from lockflight.policy.changes.emergency import Ratification
 from lockflight.policy.changes.risk import ACTIVITY_GATES, mark_activity_begun
+from lockflight.policy.changes.route import returns_without_lead_time
 from lockflight.policy.changes.strategies import Reversal
 from lockflight.policy.changes.tickets import (
     MAX_READING_AGE,
@@ -119,7 +120,9 @@ def decide_change(inputs: ChangeInputs, now: datetime) -> ChangeDecision:
     if not inputs.reversals:
         # This much is known without Helm's history.
         status = with_impossible_rollback(change, status, inputs.irreversible)
-    status = with_train(change, with_impossible_schedule(change, status, inputs.calendars), inputs.train, now)
+    exempt = {s.promotion.spec.environment_ref.name for s in inputs.targets or () if returns_without_lead_time(s)}
+    with_lead_time = [(each, calendar) for each, calendar in inputs.calendars if each.name not in exempt]
+    status = with_train(change, with_impossible_schedule(change, status, with_lead_time), inputs.train, now)
     if inputs.is_overtaken:
         status = with_overtaken_release(change, status)
     train_changes_at = status.train.approve_from or status.train.end if status.train else None

@@ -693,7 +693,11 @@ TRAITS: Final = for_each_gate(
             puts_on_hold=False,
             keeps_place_in_queue=True,
             refuses_beforehand=None,
-            skip=None,
+            skip=Skip(
+                owed_as=Bypass.PAUSE_BETWEEN_CLUSTERS,
+                reasons=frozenset({reasons.PAUSE_BETWEEN_CLUSTERS}),
+                settled_by=Settlement.REVIEW,
+            ),
             compares_with_upstream=False,
             no_obstacles=frozenset(),
             opens_by=Opening.PEOPLE,

@@ -20,6 +20,7 @@ from lockflight.api.deployer import tool_in
 from lockflight.api.promotion import Action, Phase, Promotion, PromotionStatus
 from lockflight.api.release import Release
 from lockflight.policy.approvals.external import external_verifications_passed, failed_verification
+from lockflight.policy.environments.pause import may_skip_pause
 from lockflight.policy.environments.pruning import describe_kept
 from lockflight.policy.environments.revisions import (
     helm_lock_message,
@@ -232,7 +233,8 @@ async def _finish(run: Run, s: Snapshot, release: Release, effective: EffectiveE
     if next_wave(run.status) is not None:
         await _remove_what_is_gone(run, s, release)
         watch = begin_watch_of_cluster(run, s, release, effective)
-    pause = _pause(await finish_cluster(run, s.environment, watch) or await external.begin_verification(run))
+    follows_at = await finish_cluster(run, s.environment, watch, skips_pause=may_skip_pause(s))
+    pause = _pause(follows_at or await external.begin_verification(run))
     if pause is None:
         await _complete(run, s, release, effective)
     return pause

@@ -32,8 +32,9 @@ from lockflight.policy.analysis.watch import (
     watched_since,
     without_result,
 )
+from lockflight.policy.environments.pause import pause_of
 from lockflight.policy.environments.replaced import has_taken_over, is_undone
-from lockflight.policy.environments.waves import pause_between_clusters, with_watch_result
+from lockflight.policy.environments.waves import with_watch_result
 from lockflight.policy.promotion.after_watch import is_recorded, too_late, with_remediation
 from lockflight.policy.promotion.decision import Finish, Wait
 from lockflight.policy.records import blocked_rollback_entry, soak_entry, watch_entry
@@ -76,7 +77,7 @@ def begin_watch_of_cluster(
         return None
     cluster = cluster_of(run.namespace)
     deployed = subjects(run.promotion, release, s.other_promotions, s.releases_by_name)
-    duration = max(pause_between_clusters(s.environment), parse_duration(effective.spec.watch.duration))
+    duration = max(pause_of(s), parse_duration(effective.spec.watch.duration))
     rule = effective.spec.watch.with_fields(duration=duration_field(duration))
     here, permit = [each for each in deployed if each.placeholders.cluster == cluster], run.status.authorization
     is_urgent = permit is not None and bool(permit.may_skip_metrics)

@@ -16,7 +16,7 @@ from lockflight.workflow.runtime.status import truncate
 
 
 async def finish_cluster(
-    run: Run, environment: Environment | None, watch: WatchStatus | None = None
+    run: Run, environment: Environment | None, watch: WatchStatus | None = None, *, skips_pause: bool = False
 ) -> datetime | None:
     """Record that the current cluster is done. Returns when the next one may follow; None if this was the last one.
 
@@ -27,7 +27,9 @@ async def finish_cluster(
     run.status = finish_wave(run.status, now)
     if next_wave(run.status) is None:
         return None
-    status = turn_to_next_cluster(run.status, environment, run.promotion.spec.action, now, watch)
+    status = turn_to_next_cluster(
+        run.status, environment, run.promotion.spec.action, now, watch, skips_pause=skips_pause
+    )
     following = next_wave(status)
     if following is None or following.starts_at is None:
         return None
