@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from lockflight.api.common import STACK_LABEL
+from lockflight.cli.process_template import COMPANY_ROLES
 from lockflight.policy.access.guard import TargetNamespace
 from lockflight.workflow.gather.ladder import read_cluster_rbac, read_target_rbac
 from tests.workflow.test_access_ladder import EDIT, HERE, VIEW, bound, role
@@ -105,9 +106,12 @@ async def test_access_cannot_be_hidden_with_a_long_name(fake: FakeWorld) -> None
 
 
 @pytest.mark.parametrize(("rights", "declared"), [("view", "True"), ("edit", "False")])
-async def test_the_chart_may_let_auditors_read_but_not_write(fake: FakeWorld, rights: str, declared: str) -> None:
+@pytest.mark.parametrize("name", ["lockflight-auditor", *(f"lockflight-process-{each}" for each in COMPANY_ROLES)])
+async def test_the_chart_and_the_process_may_let_people_read_but_not_write(
+    fake: FakeWorld, name: str, rights: str, declared: str
+) -> None:
     role(fake, "view", VIEW)
-    bound(fake, "lockflight-auditor", rights, "auditors", namespace="")
+    bound(fake, name, rights, "auditors", namespace="")
     await read_cluster_rbac(fake.process.deps)
     await fake.advance(seconds=61)
     assert (await shown(fake))["status"] == declared

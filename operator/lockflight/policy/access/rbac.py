@@ -101,6 +101,9 @@ _READERS_OF_CHART: Final = frozenset(
     f"ClusterRoleBinding lockflight-{job}"
     for job in ("viewer", "cab", "emergency-cab", "platform-admin", "incident-manager", "auditor")
 )
+_READERS_OF_PROCESS: Final = frozenset(
+    f"ClusterRoleBinding lockflight-process-{role}" for role in ("cab", "ecab", "incident", "platform", "auditors")
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,8 +141,8 @@ class Holding:
 
     @property
     def from_chart(self) -> bool:
-        """Whether the operator's chart lets the subject read, such as an auditor. It grants nobody more than that."""
-        return self.level is AccessLevel.VIEW and self.binding in _READERS_OF_CHART
+        """Whether the operator's chart or ``process init`` lets the subject read. Neither grants more cluster-wide."""
+        return self.level is AccessLevel.VIEW and self.binding in _READERS_OF_CHART | _READERS_OF_PROCESS
 
 
 def access_level(rules: Iterable[Mapping[str, Any]]) -> AccessLevel | None:
