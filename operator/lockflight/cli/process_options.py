@@ -10,6 +10,7 @@ import click
 from lockflight.cli.app import local_zone_name
 from lockflight.cli.process_template import (
     ADMINISTRATORS,
+    BREAK_GLASS,
     COMPANY_ROLES,
     ON_CALL,
     TEAM_PLACEHOLDER,
@@ -23,7 +24,7 @@ from lockflight.cli.stack_values import LabelType
 from lockflight.policy.calendar.times import InvalidTime, holidays, load_time_zone, read_day
 from lockflight.policy.plans.yaml import is_text_without_quotes
 
-ROLES: Final = (*COMPANY_ROLES, ADMINISTRATORS, ON_CALL, *TEAM_ROLES)
+ROLES: Final = (*COMPANY_ROLES, ADMINISTRATORS, ON_CALL, BREAK_GLASS, *TEAM_ROLES)
 _MAX_FREEZE_DAYS: Final = 90
 _MAX_DISTANCE: Final = timedelta(days=366)
 _ORDINARY_YEAR: Final = 2025
@@ -61,6 +62,10 @@ def company_from(now: datetime, root: str, given: dict[str, Any]) -> Company:
     )
     _check_exempt_groups(company, ADMINISTRATORS, "administer the cluster")
     _check_exempt_groups(company, ON_CALL, "operate production")
+    _check_exempt_groups(company, BREAK_GLASS, "write in production")
+    if len(company.people.get(BREAK_GLASS, ())) > 1:
+        msg = f"--group {BREAK_GLASS} is repeated, but an open guard admits only one group: name one"
+        raise click.UsageError(msg)
     return company
 
 

@@ -8,6 +8,7 @@ from datetime import date, datetime, timedelta
 from itertools import count, product
 from typing import Any, Final
 
+from lockflight.admission.writers import BreakGlass
 from lockflight.api.common import Tier
 from lockflight.api.releasecalendar import MovedTrain, ReleaseCalendar
 from lockflight.cli.options import ROOT
@@ -20,6 +21,10 @@ from lockflight.policy.plans.yaml import is_text_without_quotes, read_document
 COMPANY_ROLES: Final = {
     "cab": ("lockflight-cab", "The change advisory board (CAB) approves changes and rules, and lifts freezes."),
     "ecab": ("lockflight-emergency-cab", "The emergency board approves emergencies, at any hour."),
+    "incident": (
+        "lockflight-incident-manager",
+        "Incident managers open the guard. rules.yaml says who may then write.",
+    ),
     "platform": ("lockflight-platform-admin", "The platform team edits rules. It approves nothing."),
     "auditors": ("lockflight-auditor", "Auditors read everything, including the audit trail."),
 }
@@ -29,6 +34,8 @@ ADMINISTRATORS: Final = "admins"
 """The groups that already have rights in the whole cluster. By default, those of the platform team."""
 ON_CALL: Final = "on-call"
 """The groups that may do routine work in production. By default, nobody may."""
+BREAK_GLASS: Final = "break-glass"
+"""The one group that may write while the guard is open. By default, the one that the chart lockflight admits."""
 TEAM_PLACEHOLDER: Final = "{team}"
 
 _TRAIN_LENGTH: Final = timedelta(weeks=4)
@@ -121,6 +128,11 @@ def write_setup(company: Company, now: datetime) -> Setup:
                 f"train {frozen.name} on {planned.date()} lies inside the freeze, so rules.yaml moves it to "
                 f"{datetime.fromisoformat(move.production).date()}"
             )
+    if (group := _break_glass_group(company)) != BreakGlass().group:
+        warnings.append(
+            f"an open guard admits only one group: set guard.breakGlass.group to {group} in the values of the charts "
+            "lockflight and lockflight-target"
+        )
     rules = [_calendar(company, moves), *_baselines(company), *_standard_changes(company, now)]
     files = {
         "rules.yaml": "# The rules for all teams. The CAB approves each edit that affects UAT or production.\n"
@@ -198,7 +210,7 @@ def _baselines(company: Company) -> list[str]:
     board = f"[{{role: cab, count: {company.approvals}}}]"
     test_data = "data: {allowed: [Synthetic, Anonymized]}"
     fixes = "fixBranches: [hotfix/*, release/*]"
-    access = _access(company)
+    regression = "{name: regression, external: {role: regression}}"
     integration = f"""\
 # Baselines: each team's environment of that tier inherits these rules, and can only be stricter.
 {head("integration")}
@@ -206,9 +218,8 @@ spec:
   tier: Integration
   entry: {{branches: [develop, main], {fixes}}}
   {test_data} ## never data from production
-  exit:
-    # CI tests it there, then: lockflight -n STACK attest PROMOTION --step regression --role regression --result Passed
-    verification: [{{name: regression, external: {{role: regression}}}}]
+  # CI tests it there, then: lockflight -n STACK attest PROMOTION --step regression --role regression --result Passed
+  exit: {{verification: [{regression}]}}
 """
     system_test = f"""\
 {head("system-test")}
@@ -218,11 +229,9 @@ spec:
   calendarRef: {{name: releases}}
   {test_data}
   # Anybody else who may change the whole cluster stops all releases. lockflight doctor names them.
-  {access}
-  exit:
-    verification: ## reported as above, even in an emergency; for performance, see uat
-    - {{name: regression, external: {{role: regression}}}}
-    - {{name: security, external: {{role: security}}}}
+  {_access(company, Tier.SYSTEM_TEST)}
+  exit: ## reported as above, even in an emergency; for performance, see uat
+    verification: [{regression}, {{name: security, external: {{role: security}}}}]
 """
     uat = f"""\
 {head("uat")}
@@ -231,12 +240,10 @@ spec:
   calendarRef: {{name: releases}}
   governance: {{approvals: {board}}}
   {test_data}
-  {access}
-  entry:
-    branches: [main]
-    {fixes} ## for a hotfix, emergency, standard change, or late fix
-    # CI load-tests in system-test, then: lockflight -n STACK attest RELEASE --type performance --junit REPORT
-    evidence: [performance]
+  {_access(company, Tier.UAT)}
+  # fixBranches are for a hotfix, emergency, standard change, or late fix.
+  # CI load-tests in system-test, then: lockflight -n STACK attest RELEASE --type performance --junit REPORT
+  entry: {{branches: [main], {fixes}, evidence: [performance]}}
 """
     production = f"""\
 {head("production")}
@@ -246,12 +253,10 @@ spec:
   governance: {{approvals: {board}}} ## who approves these rules
   soak: 24h ## how long a release must have run in UAT
   data: {{allowed: [Synthetic, Anonymized, Production]}}
-  {_access(company, company.people.get(ON_CALL, ()))}
-  entry:
-    branches: [main]
-    {fixes}
-    taggedOnly: true
-    evidence: [performance] ## an emergency may owe it, but not fail it
+  # Edit writes only while an incident manager has opened the guard, but it can always read Secrets.
+  {_access(company, Tier.PRODUCTION)}
+  # An emergency may owe the evidence, but not fail it.
+  entry: {{branches: [main], {fixes}, taggedOnly: true, evidence: [performance]}}
   changeControl: ## nothing enters without a change of one of three types
     normal: ## the CAB approves each one
       approvals: {board}
@@ -271,8 +276,8 @@ spec:
     return [_commented(each) for each in (integration, system_test, uat, production)]
 
 
-def _access(company: Company, on_call: Sequence[Mapping[str, str]] = ()) -> str:
-    """The field that keeps the rights of administrators from closing gate AccessLadder, and lets ``on_call`` work.
+def _access(company: Company, tier: Tier) -> str:
+    """The field that keeps the rights of administrators from closing gate AccessLadder, and allows work by hand.
 
     Only groups that do not release can be in it.
     """
@@ -280,8 +285,18 @@ def _access(company: Company, on_call: Sequence[Mapping[str, str]] = ()) -> str:
     releasers = [subject for team in company.teams for subject in team_subjects(company, team, "developers")]
     groups = [subject for subject in named if subject["kind"] == "Group" and subject not in releasers]
     entries = [{"level": "View", "purpose": "Administration", "subjects": groups}] if groups else []
-    entries += [{"level": "Operate", "purpose": "OnCall", "subjects": list(on_call)}] if on_call else []
-    return f"access: {_flow(entries)}"
+    if tier is Tier.SYSTEM_TEST:
+        return f"access: {_flow(entries)}"
+    if tier is Tier.PRODUCTION and ON_CALL in company.people:
+        entries.append({"level": "Operate", "purpose": "OnCall", "subjects": list(company.people[ON_CALL])})
+    writers = [{"kind": "Group", "name": _break_glass_group(company)}]
+    entries.append({"level": "Edit", "purpose": "Operations", "subjects": writers})
+    return "access:" + "".join(f"\n  - {_flow(entry)}" for entry in entries)
+
+
+def _break_glass_group(company: Company) -> str:
+    named = company.people.get(BREAK_GLASS)
+    return named[0]["name"] if named else BreakGlass().group
 
 
 def _subjects(company: Company, role: str) -> Sequence[Mapping[str, str]]:

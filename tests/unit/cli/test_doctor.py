@@ -539,3 +539,21 @@ def test_an_emergency_group_that_cannot_write_is_a_warning(cluster, doctor, verb
     cluster.put(environment("production", "Production", "2.4.0"))
     cluster.binds(may(verb, "deployments", "apps"), kind="Group", name="lockflight-break-glass")
     assert ("lockflight-break-glass cannot write in payments-production" in " ".join(doctor().output.split())) == warns
+
+
+@pytest.mark.parametrize(
+    ("verb", "names", "warns"),
+    [
+        ("break-glass", [], False),
+        ("break-glass", ["payments-production"], False),
+        ("break-glass", ["cards-production"], True),
+        ("*", [], True),
+    ],
+)
+def test_a_guard_without_an_incident_manager_is_a_warning(cluster, doctor, verb, names, warns):
+    cluster.installs()
+    cluster.paths["/apis"] = {"groups": [{"name": "lockflight.dev"}]}
+    cluster.put(environment("production", "Production", "2.4.0"))
+    rule = {"apiGroups": ["lockflight.dev"], "resources": ["targetnamespaces"], "verbs": [verb], "resourceNames": names}
+    cluster.binds(rule, kind="Group", name="incident")
+    assert ("can open the guard of payments-production" in " ".join(doctor().output.split())) == warns

@@ -95,6 +95,24 @@ def test_a_group_that_is_on_call_may_do_routine_work_in_production(folder: Path)
     ]
 
 
+@pytest.mark.parametrize(
+    ("options", "opens", "writes"),
+    [((), "incident", "lockflight-break-glass"), (("--group=incident=duty", "--group=break-glass=sre"), "duty", "sre")],
+)
+def test_one_group_opens_the_guard_and_another_writes_behind_it(
+    folder: Path, options: tuple[str, ...], opens: str, writes: str
+) -> None:
+    result = init(*BASICS, *options)
+    assert (result.exit_code, conflicts(result)) == (0, []), result.output
+    bindings = parsed((folder / "people.yaml").read_text())
+    roles = {subject["name"]: each["roleRef"]["name"] for each in bindings for subject in each["subjects"]}
+    assert (roles[opens], writes in roles) == ("lockflight-incident-manager", False)
+    entry = {"level": "Edit", "purpose": "Operations", "subjects": [{"kind": "Group", "name": writes}]}
+    tiers = [rule["spec"]["tier"] for rule in rules_of(folder) if entry in rule["spec"].get("access", ())]
+    assert tiers == ["UAT", "Production"]
+    assert (f"set guard.breakGlass.group to {writes}" in result.output) == bool(options)
+
+
 def test_it_writes_three_short_files_and_says_what_remains(folder: Path) -> None:
     result = init(*BASICS)
     assert result.exit_code == 0, result.output
@@ -171,6 +189,9 @@ def test_many_applications_share_several_standard_changes(folder: Path) -> None:
         (("--user", "admins=petra"), "only groups"),
         (("--group", "admins=payments-developers"), "must not administer"),
         (("--group", "on-call=payments-developers"), "must not operate production"),
+        (("--group", "break-glass=payments-developers"), "must not write in production"),
+        (("--group", "break-glass=sre", "--group", "break-glass=dba"), "admits only one group"),
+        (("--user", "break-glass=gus"), "only groups can have this role"),
         (("--group", "cab="), "write ROLE=NAME"),
         (("--group", "cab=a\nb"), "invisible"),
         (("--group", "cab={team}-cab"), "same for all teams"),

@@ -132,11 +132,11 @@ def rights(survey: Survey) -> Iterator[Finding]:
             "remove the bindings, or list those who operate production in spec.access of its Environment or baseline, "
             "with purpose Operations, or Administration if they have cluster-admin",
         )
-    yield from _emergency_group(survey, RbacSubject("Group", guard.break_glass.group), guard.tiers("Deny"))
+    yield from _emergency_access(survey, RbacSubject("Group", guard.break_glass.group), guard.tiers("Deny"))
 
 
-def _emergency_group(survey: Survey, group: RbacSubject, tiers: Collection[str]) -> Iterator[Finding]:
-    """Opening the guard grants no rights, so the group needs them beforehand."""
+def _emergency_access(survey: Survey, group: RbacSubject, tiers: Collection[str]) -> Iterator[Finding]:
+    """Somebody has to open the guard. That grants no rights, so the group needs them beforehand."""
     by_namespace: dict[str, list[Manifest]] = {}
     for obj in survey.rbac:
         by_namespace.setdefault(obj["metadata"].get("namespace", ""), []).append(obj)
@@ -145,6 +145,13 @@ def _emergency_group(survey: Survey, group: RbacSubject, tiers: Collection[str])
         return
     guarded = (each for each in survey.environments if each.spec.tier.value in tiers)
     targets = {row.namespace for each in guarded for row in each.status.targets if not cluster_of(row.namespace)}
+    if closed := [name for name in sorted(targets) if not _has_incident_manager(name, cluster)]:
+        yield Finding(
+            "rights",
+            Level.WARNING,
+            f"only administrators of the cluster can open the guard of {first_few(closed)} in an emergency",
+            "name a group in people.incidentManagers, or bind it to the ClusterRole lockflight-incident-manager",
+        )
     read_only = [
         name
         for name in sorted(targets)
@@ -162,3 +169,11 @@ def _emergency_group(survey: Survey, group: RbacSubject, tiers: Collection[str])
             f"add it to spec.access of the Environment or baseline: {{level: Edit, purpose: Operations, subjects: "
             f"[{{kind: Group, name: {group.name}}}]}}",
         )
+
+
+def _has_incident_manager(namespace: str, cluster: RbacObjects) -> bool:
+    """Whether somebody has the verb break-glass for that namespace, other than through a wildcard."""
+    rules_of = role_rules(cluster, cluster)
+    bindings = (each for each in cluster if each.get("subjects"))
+    rules = (rule for binding in bindings for rule in rules_of(binding) if "break-glass" in (rule.get("verbs") or ()))
+    return any(namespace in (rule.get("resourceNames") or (namespace,)) for rule in rules)
